@@ -17,6 +17,14 @@ add_project_arguments('-D_FILE_OFFSET_BITS=64', language: ['c', 'cpp'])
 add_project_arguments('-fno-exceptions', language: 'cpp')
 # Where sources are compiled together GCC takes their file-local types for a header's. Of real headers tests/lint asks.
 add_project_arguments(cpp.get_supported_arguments('-Wno-subobject-linkage'), language: 'cpp')
+# Parsers index views into larger buffers, where the sanitizers cannot see an overrun.
+add_project_arguments('-D_GLIBCXX_ASSERTIONS', language: 'cpp')
+# A crash report has the build ID and addresses, which line tables resolve. The packages ship those separately.
+add_project_link_arguments('-Wl,--build-id', language: 'cpp')
+if not get_option('debug') and not get_option('quick')
+  add_project_arguments('-g1', language: ['c', 'cpp'])
+  add_project_link_arguments('-g1', language: 'cpp')
+endif
 if get_option('dcheck')
   add_project_arguments('-DMESH_DCHECK', language: 'cpp')
 endif
@@ -40,8 +48,10 @@ if get_option('b_sanitize') != 'none'
 endif
 if get_option('b_sanitize') == 'none' and get_option('optimization') not in ['0', 'plain']
   # Debian's compilers enable no hardening by default. tests/lint/hardening.sh checks the result.
-  add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', cpp.get_supported_arguments(
+  add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=3', cpp.get_supported_arguments(
     '-fstack-protector-strong', '-fstack-clash-protection', '-fcf-protection', '-mbranch-protection=standard'), language: ['c', 'cpp'])
+  # base/os/uninitialized.h exempts large buffers.
+  add_project_arguments(cpp.get_supported_arguments('-ftrivial-auto-var-init=zero'), language: 'cpp')
   add_project_link_arguments('-Wl,-z,relro,-z,now', language: ['c', 'cpp'])
   # Static libraries are compiled with -fPIC, which otherwise keeps GCC from inlining their global functions.
   add_project_arguments(cpp.get_supported_arguments('-fno-semantic-interposition', '-fno-plt'), language: 'cpp')
@@ -64,8 +74,8 @@ if cpp.get_id() == 'clang'
   clang_pch_args = ['-Xclang', '-fno-pch-timestamp', '-fpch-instantiate-templates', '-DMESH_CHECKOUT="' + meson.project_source_root() + '"']
   add_project_arguments(clang_pch_args, language: 'cpp')
 endif
-if get_option('quick') and (cpp.get_id() != 'clang' or get_option('optimization') != '0' or get_option('b_sanitize') != 'none')
-  error('-Dquick=true needs CXX=clang++, -Doptimization=0 and no sanitizer')
+if get_option('quick') and (cpp.get_id() != 'clang' or get_option('optimization') != '0' or get_option('b_sanitize') not in ['none', 'thread'])
+  error('-Dquick=true needs CXX=clang++, -Doptimization=0 and no sanitizer other than ThreadSanitizer')
 endif
 
 threads = dependency('threads')

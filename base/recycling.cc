@@ -15,7 +15,7 @@ constinit thread_local std::vector<std::string>* spare_strings = nullptr;
 
 void empty_free_lists() {
   for (recycling_detail::FreeBlock*& first : recycling_detail::lists.first)
-    while (first != nullptr) std::free(std::exchange(first, first->next));
+    while (first != nullptr) std::free(std::exchange(first, first->next()));
   recycling_detail::lists.room = spare_strings == nullptr ? 0 : kRecycledBytesMax;
 }
 
@@ -39,6 +39,10 @@ void stop_recycling() {
 
 std::size_t recycled_bytes() {
   return spare_strings == nullptr ? 0 : kRecycledBytesMax - recycling_detail::lists.room;
+}
+
+void recycling_detail::corrupt_free_list() {
+  CHECK(false, "a free list is corrupt: a block was modified after it was freed");
 }
 
 void* recycling_detail::allocate_new(std::size_t bytes) {

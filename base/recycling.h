@@ -7,6 +7,7 @@
 
 #include <array>
 #include <cstddef>
+#include <cstdint>
 #include <new>
 #include <string>
 #include <string_view>
@@ -41,9 +42,26 @@ namespace recycling_detail {
 constexpr std::size_t class_of(std::size_t bytes) { return bytes <= 8 ? 1 : (bytes + 7) / 16; }
 constexpr std::size_t bytes_of(std::size_t size_class) { return size_class * 16 + 8; }
 
-struct FreeBlock {
-  FreeBlock* next;
+[[noreturn, gnu::cold]] void corrupt_free_list();
+
+// As in glibc, the link is masked with the random bits of the block's own address. A write to a freed block
+// then cannot choose the next allocation, and usually leaves a misaligned link.
+class FreeBlock {
+ public:
+  explicit FreeBlock(FreeBlock* next) : link_(reinterpret_cast<std::uintptr_t>(next) ^ mask()) {}
+
+  [[nodiscard]] FreeBlock* next() const {
+    const std::uintptr_t address = link_ ^ mask();
+    if (address % alignof(std::max_align_t) != 0) corrupt_free_list();
+    return reinterpret_cast<FreeBlock*>(address);  // NOLINT(performance-no-int-to-ptr)
+  }
+
+ private:
+  [[nodiscard]] std::uintptr_t mask() const { return reinterpret_cast<std::uintptr_t>(this) >> 12; }
+
+  std::uintptr_t link_;
 };
+
 struct FreeLists {
   std::size_t room = 0;
   std::array<FreeBlock*, class_of(kRecycledBlockBytesMax) + 1> first{};
@@ -60,7 +78,7 @@ void discard(void* block, std::size_t bytes);
   const std::size_t size_class = class_of(bytes);
   if (bytes > kRecycledBlockBytesMax || lists.first[size_class] == nullptr) return allocate_new(bytes);
   lists.room += bytes_of(size_class);
-  FreeBlock* const next = lists.first[size_class]->next;
+  FreeBlock* const next = lists.first[size_class]->next();
   if (next != nullptr) prefetch(next, bytes_of(size_class));
   return std::exchange(lists.first[size_class], next);
 }
@@ -71,7 +89,7 @@ inline void free_block(void* block, std::size_t bytes) {
   const std::size_t size_class = class_of(bytes);
   if (bytes > kRecycledBlockBytesMax || lists.room < bytes_of(size_class)) return discard(block, bytes);
   lists.room -= bytes_of(size_class);
-  lists.first[size_class] = new (block) FreeBlock{lists.first[size_class]};
+  lists.first[size_class] = new (block) FreeBlock(lists.first[size_class]);
 }
 
 // For C libraries, which do not pass the size. Accepts null and any block from malloc.

@@ -8,6 +8,7 @@
 #include "daemon/commands/membership.h"
 #include "daemon/commands/node.h"
 #include "daemon/commands/server_folder.h"
+#include "daemon/process/crash_handler.h"
 
 namespace mesh::daemon {
 namespace {
@@ -28,6 +29,7 @@ Status run(const cli::Parsed& parsed) {
 }  // namespace mesh::daemon
 
 int main(int argc, char** argv) {
+  mesh::daemon::install_crash_handler();
   const auto line = mesh::daemon::read_command_line(argc, argv);
   if (line.exit_status) return *line.exit_status;
   if (const auto exit_status = mesh::daemon::run_agent_verb(line.parsed, environ, mesh::daemon::open_server_folder)) return *exit_status;

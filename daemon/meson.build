@@ -5,6 +5,9 @@ commit_lib = static_library('commit', include_directories: root, implicit_includ
   sources: vcs_tag(input: 'commands/commit.cc.in', output: 'commit.cc', fallback: 'unknown',
     command: ['sh', '-c', 'git describe --always --dirty --abbrev=12 "--exclude=*"']))
 
+crash_handler = declare_dependency(dependencies: base,
+  link_with: static_library('crash_handler', 'process/build_id.cc', 'process/crash_handler.cc', dependencies: [base, shared_pch], kwargs: cold))
+
 subdir('steer')
 subdir('kubernetes')
 subdir('netns')
@@ -18,12 +21,12 @@ replace_sources = files('process/memory_file.cc', 'replace/drain_policy.cc', 're
 
 # What both programs are made of: the agent.
 daemon_deps = [base, model, net, gossip_driver, agent, agent_drivers, agent_dns, agent_http_api, agent_proxy, cli, steering]
-daemon_deps += agent_ui
+daemon_deps += [agent_ui, crash_handler]
 daemon_lib = static_library('daemon', 'agent_part.cc', 'commands/agent_verbs.cc', 'api_loop.cc', 'process/burst_memory.cc', 'commands/command_line.cc', 'process/descriptors.cc', 'doctor.cc',
   'process/cpu_limit.cc', 'process/memory_limit.cc', 'process/startup_pages.cc',
   'doctor_files.cc', 'doctor_run.cc',
   'host_config.cc', 'commands/join.cc', 'process/line_log.cc', 'agent_services.cc', 'data_plane.cc', 'steering_service.cc', 'node_process.cc', 'process/notify.cc', 'process/parcel.cc', 'process/process.cc', 'process/process_metrics.cc',
-  'process/crash_handler.cc', 'process/crash_log.cc',
+  'process/crash_log.cc',
   'container_part.cc', 'https_files.cc', 'startup.cc',
   'address_watch.cc', 'clone_guard.cc', 'commands/identity_verbs.cc', 'readiness.cc', 'process/reexec.cc', 'commands/run_agent.cc', 'server_discovery.cc',
   'federation_part.cc', 'gateway_thread.cc',

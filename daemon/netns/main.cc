@@ -13,6 +13,7 @@
 #include "daemon/kubernetes/daemon_set.h"
 #include "daemon/kubernetes/watch_child.h"
 #include "daemon/netns/helper.h"
+#include "daemon/process/crash_handler.h"
 #include "daemon/process/notify.h"
 #include "net/loop/loop.h"
 #include "net/loop/signal.h"
@@ -114,6 +115,7 @@ Status run(const std::vector<std::string>& arguments) {
 }  // namespace mesh::netns
 
 int main(int argc, char** argv) {
+  mesh::daemon::install_crash_handler();
   (void)std::signal(SIGPIPE, SIG_IGN);
   if (const std::string command = mesh::cli::environment_value("CNI_COMMAND"); !command.empty())
     return mesh::kubernetes::run_cni_plugin(command);

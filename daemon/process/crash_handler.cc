@@ -5,16 +5,19 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <atomic>
+#include <charconv>
 #include <csignal>
+#include <cstdint>
 #include <cstring>
 #include <initializer_list>
 #include <span>
-#include <utility>
 
 #include "base/check_message.h"
 #include "base/os/signal_stack.h"
+#include "daemon/process/build_id.h"
 #include "model/config/crash_report.h"
 
 namespace mesh::daemon {
@@ -27,6 +30,7 @@ constexpr std::size_t kCrashMessageBytesMax = 2048;
 std::array<struct sigaction, NSIG> actions_before_crash_handler;
 std::atomic<int> crash_file{-1};
 std::atomic_flag crash_reported;
+std::array<char, 65> build_id_text{};
 
 // These functions run in the signal handler, so they must not allocate or lock.
 
@@ -35,11 +39,42 @@ void write_crash_text(int descriptor, std::initializer_list<std::string_view> pa
     if (::write(descriptor, part.data(), part.size()) < 0) return;
 }
 
-void write_crash_report(int descriptor, int number, std::span<void* const> frames) {
+void write_fault_address(int descriptor, const void* address) {
+  std::array<char, 2 * sizeof address + 1> text{};
+  std::to_chars(text.data(), &text.back(), reinterpret_cast<std::uintptr_t>(address), 16);
+  write_crash_text(descriptor, {"Address: 0x", text.data(), "\n"});
+}
+
+std::uintptr_t interrupted_instruction([[maybe_unused]] const ucontext_t& context) {
+#if defined(__x86_64__)
+  return static_cast<std::uintptr_t>(context.uc_mcontext.gregs[REG_RIP]);
+#elif defined(__aarch64__)
+  return context.uc_mcontext.pc;
+#else
+  return 0;
+#endif
+}
+
+// Drops the handler's own frames, and moves each return address back into its call instruction. After a call
+// that does not return, such as a failed assertion's, the return address belongs to an unrelated line.
+std::span<void*> call_sites(std::span<void*> frames, std::uintptr_t interrupted) {
+  const auto is_interrupted = [&](void* frame) {
+    return reinterpret_cast<std::uintptr_t>(frame) == interrupted;
+  };
+  if (const auto first = std::ranges::find_if(frames, is_interrupted); first != frames.end())
+    frames = {first, frames.end()};
+  for (void*& frame : frames)
+    if (!is_interrupted(frame)) frame = static_cast<char*>(frame) - 1;
+  return frames;
+}
+
+void write_crash_report(int descriptor, const siginfo_t& info, std::span<void* const> frames) {
   std::array<char, 16> thread{};
   prctl(PR_GET_NAME, thread.data());
-  write_crash_text(descriptor,
-                   {model::kCrashCauseKey, "SIG", sigabbrev_np(number), "\nThread: ", thread.data(), "\n"});
+  write_crash_text(descriptor, {model::kCrashCauseKey, "SIG", sigabbrev_np(info.si_signo),
+                                "\nThread: ", thread.data(), "\nBuild ID: ", build_id_text.data(), "\n"});
+  // Other signals come from a process, or the processor did not report an address.
+  if (info.si_code > 0 && info.si_code != SI_KERNEL) write_fault_address(descriptor, info.si_addr);
   if (const std::string_view message = failed_check_message(); !message.empty())
     write_crash_text(descriptor, {"Message: ", message.substr(0, kCrashMessageBytesMax), "\n"});
   write_crash_text(descriptor, {"Backtrace:\n"});
@@ -52,13 +87,15 @@ void enforce_core_limit() {
   if (getrlimit(RLIMIT_CORE, &limit) == 0 && limit.rlim_cur == 0) prctl(PR_SET_DUMPABLE, 0);
 }
 
-void on_fatal_signal(int number, siginfo_t* info, void* /*context*/) {
+void on_fatal_signal(int number, siginfo_t* info, void* context) {
   while (crash_reported.test_and_set()) pause();  // another thread is about to end the process
   alarm(kCrashReportSecondsMax);
   std::array<void*, kBacktraceFramesMax> frames{};
   const auto count = static_cast<std::size_t>(backtrace(frames.data(), static_cast<int>(frames.size())));
+  const auto sites =
+      call_sites(std::span(frames).first(count), interrupted_instruction(*static_cast<ucontext_t*>(context)));
   for (const int descriptor : {crash_file.load(), STDERR_FILENO})
-    if (descriptor >= 0) write_crash_report(descriptor, number, std::span(frames).first(count));
+    if (descriptor >= 0) write_crash_report(descriptor, *info, sites);
   alarm(0);
   enforce_core_limit();
   // A sanitizer's handler may report next, and abort.
@@ -70,8 +107,7 @@ void on_fatal_signal(int number, siginfo_t* info, void* /*context*/) {
 }  // namespace
 
 void install_crash_handler() {
-  static bool installed = false;
-  if (std::exchange(installed, true)) return;
+  to_hex(build_id()).copy(build_id_text.data(), build_id_text.size() - 1);
   static const SignalStack stack;
   void* frame = nullptr;
   backtrace(&frame, 1);  // the first call loads the unwinder, which allocates

@@ -4,7 +4,7 @@
 
 namespace mesh::daemon {
 
-// Later calls do nothing.
+// Call it once, at the start of main().
 void install_crash_handler();
 // The descriptor must stay open until it is replaced; -1 means no file.
 void set_crash_file(int descriptor);

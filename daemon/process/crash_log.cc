@@ -84,7 +84,6 @@ CrashLog::CrashLog(std::string run_dir, MetricRegistry& metrics) : run_dir_(std:
       {"meshd_last_crash_seconds",
        "Unix time of the daemon's last crash (after SIGKILL, of the next start); 0 if there was none"},
       [time = last.time] { return std::chrono::duration<double>(time.time_since_epoch()).count(); });
-  install_crash_handler();
   if (auto file = mark_running(run_dir_); file.ok())
     running_ = std::move(*file);
   else

@@ -21,6 +21,7 @@
 #include "cli/help.h"
 #include "cli/program.h"
 #include "cli/terminal.h"
+#include "daemon/process/crash_handler.h"
 #include "daemon/process/notify.h"
 #include "daemon/steer/capture_verbs.h"
 #include "daemon/steer/capture_watch.h"
@@ -292,4 +293,7 @@ int run(int argc, char** argv) {
 }  // namespace
 }  // namespace mesh::steer
 
-int main(int argc, char** argv) { return mesh::steer::run(argc, argv); }
+int main(int argc, char** argv) {
+  mesh::daemon::install_crash_handler();
+  return mesh::steer::run(argc, argv);
+}

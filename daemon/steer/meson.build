@@ -15,7 +15,6 @@ foreach name, source : {'program': ['bpf/steer.bpf.c', []], 'capture': ['bpf/cap
   steer_built_in += custom_target(name + '_built_in', input: compiled, output: function + '.cc',
     command: [find_program('embed.py'), '@INPUT@', '@OUTPUT@', function])
 endforeach
-alias_target('generated_sources', steer_built_in)
 
 # What the agent's side needs, too: no libbpf.
 steer_protocol_lib = static_library('steer_protocol', 'protocol.cc',
@@ -30,5 +29,5 @@ steer_lib = static_library('steer', 'backend.cc', 'bpf/bpf_object.cc', 'capture.
   cpp_pch: pch, dependencies: [agent, base, cli, net, libbpf, steer_protocol, shared_pch], kwargs: cold)
 steer = declare_dependency(link_with: steer_lib, include_directories: root, dependencies: [agent, base, cli, net, libbpf, steer_protocol])
 
-meshd_steer = executable('meshd-steer', 'main.cc', '../process/notify.cc', dependencies: [base, cli, steer, shared_pch],
+meshd_steer = executable('meshd-steer', 'main.cc', '../process/notify.cc', dependencies: [base, cli, crash_handler, steer, shared_pch],
   include_directories: root, implicit_include_directories: false, install: true, install_dir: get_option('sbindir'))

@@ -14,7 +14,10 @@ expect_flag() {
   ! grep -vF -m 1 -- "$2" "$scratch/matching" || die "the command above lacks $2"
 }
 
-for flag in -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fstack-clash-protection; do
+for flag in -D_FORTIFY_SOURCE=3 -fstack-protector-strong -fstack-clash-protection -g1; do
   expect_flag '(gcc|g\+\+) .* -c ' "$flag"
+done
+for flag in -D_GLIBCXX_ASSERTIONS -ftrivial-auto-var-init=zero; do
+  expect_flag 'g\+\+ .* -c ' "$flag"
 done
 expect_flag 'g\+\+ +-o ' -z,relro,-z,now
