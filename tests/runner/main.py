@@ -15,9 +15,11 @@ from pathlib import Path
 
 import suite
 from fingerprint import Fingerprints
+from pressure import Pressure
 from running import TIME_SCALE, RunningTest
 from schedule import Schedule, read_costs, write_costs
 
+RESULTS = "test-results.json"
 OUTPUT_LINES = 60
 POLL_SECONDS = 0.02
 SILENCE_SECONDS = 60
@@ -27,8 +29,8 @@ SANITIZER_SLOWDOWN = 1.5
 class Results(dict):
     """The last result of each test. It is saved after each, so that an interrupted run can resume."""
 
-    def __init__(self, build):
-        self.path = build / "test-results.json"
+    def __init__(self, path):
+        self.path = path
         self.load()
 
     def load(self):
@@ -62,12 +64,14 @@ def report(run, result, position):
         print(f"    {line[:1000]}")
     if result["outcome"] == "skip" and not os.environ.get("CI"):
         return "skipped: " + "".join(lines[-1:]).removeprefix("skipped: ").removeprefix("this test ")
-    return f"failed: {run.test.name} (status {run.process.returncode}, log {os.path.relpath(run.log)})"
+    return (f"failed: {run.test.name} (status {run.process.returncode}, {result['pressure']}, "
+            f"log {os.path.relpath(run.log)})")
 
 
 def run_schedule(schedule, build, on_result):
     """A signal or an exception stops the tests that are running."""
     running, signals, printed = [], [], time.monotonic()
+    meter = Pressure()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, lambda number, _: signals.append(number))
@@ -75,10 +79,13 @@ def run_schedule(schedule, build, on_result):
         while running or schedule.waiting:
             if signals:
                 sys.exit("interrupted; add --resume to continue")
-            while test := schedule.take([run.test for run in running]):
+            pressure = meter.measure()
+            while test := schedule.take([run.test for run in running], pressure):
                 running.append(RunningTest(test, build))
             time.sleep(POLL_SECONDS)
             for run in list(running):
+                if pressure is not None:
+                    run.pressures.append(pressure)
                 if result := run.poll():
                     running.remove(run)
                     printed = time.monotonic()
@@ -94,29 +101,38 @@ def run_schedule(schedule, build, on_result):
 
 
 def run_tests(tests, options):
-    build, results = options.build, Results(options.build)
+    build, folder = options.build, options.programs or options.build
+    results = Results(options.journal or folder / RESULTS)
     hasher = Fingerprints(Path(suite.introspect(build, "meson-info")["directories"]["source"]), build)
     fingerprints = {test: hasher.of(test) for test in tests}
-    due = [test for test in tests if not (options.resume and results.has_passed(test, fingerprints[test]))]
-    earlier = len(tests) - len(due)
+    if options.journal:
+        earlier = {test: results[test.name]["verdict"] for test in tests if test.name in results}
+    else:
+        earlier = {test: "passed" for test in tests
+                   if options.resume and results.has_passed(test, fingerprints[test])}
+    due = [test for test in tests if test not in earlier]
+    for test in due if options.programs else []:
+        test.use_programs(build, folder)
     print(f"== {suite.STAGES.get(options.stage, 'tests')}: {len(due)} to run"
-          + (f", {earlier} passed earlier" if earlier else ""))
-    options.tally.write("passed\n" * earlier)
+          + (f", {len(earlier)} ran earlier" if earlier else ""))
+    options.tally.writelines(f"{verdict}\n" for verdict in earlier.values())
     settings = {option["name"]: option["value"] for option in suite.introspect(build, "intro-buildoptions")}
     slowdown = SANITIZER_SLOWDOWN if "address" in settings.get("b_sanitize", "") else 1.0
     schedule = Schedule(due, read_costs(), len(os.sched_getaffinity(0)), slowdown)
     numbers = itertools.count(1)
 
     def on_result(run, result):
-        results.add(run.test, {**result, "fingerprint": fingerprints[run.test]})
-        print(report(run, result, f"[{next(numbers)}/{len(due)}]"), file=options.tally, flush=True)
+        verdict = report(run, result, f"[{next(numbers)}/{len(due)}]")
+        results.add(run.test, {**result, "fingerprint": fingerprints[run.test], "verdict": verdict})
+        print(verdict, file=options.tally, flush=True)
 
-    run_schedule(schedule, build, on_result)
+    run_schedule(schedule, folder, on_result)
 
 
 def record_costs(tests, build):
     costs = read_costs() | {name: (result["seconds"], result["cpu"])
-                            for name, result in Results(build).items() if result["outcome"] == "ok"}
+                            for name, result in Results(build / RESULTS).items()
+                            if result["outcome"] == "ok"}
     write_costs({test.name: costs[test.name] for test in tests if test.name in costs})
 
 
@@ -127,6 +143,9 @@ def main():
     parser.add_argument("--stage", choices=suite.STAGES)
     parser.add_argument("--full", action="store_true")
     parser.add_argument("--resume", action="store_true")
+    parser.add_argument("--journal", type=Path, help="keep the results here; repeat no test that has one")
+    parser.add_argument("--programs", type=lambda path: Path(path).resolve(),
+                        help="test the programs in this folder, which tests/release/unpack has filled")
     action = parser.add_mutually_exclusive_group(required=True)
     action.add_argument("--tally", type=argparse.FileType("a"), help="run, and append a line for each test")
     action.add_argument("--list", action="store_true", help="print the tests' names")

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Runs the runner on a small meson project."""
+import json
 import os
 import shutil
 import subprocess
@@ -8,6 +9,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
+import line_coverage
 import suite
 from schedule import Schedule
 
@@ -18,6 +20,14 @@ test('script', sh, args: files('tests/script_test.py'), suite: 'e2e')
 test('fails', sh, args: ['-c', 'echo the cause; exit 3'])
 test('skips', sh, args: ['-c', 'echo "skipped: this test needs root"; exit 77'])
 test('hangs', sh, args: ['-c', 'trap "exit 0" TERM; sleep 100 & wait'], timeout: 1, suite: 'full')
+test('orphans', sh, args: files('orphans.sh'), suite: 'full')
+"""
+# Leaves behind a process in another session, which has used 0.3 s of CPU time.
+ORPHANS = """setsid -f python3 -c '
+import os, time
+while time.process_time() < 0.3: pass
+print(os.getpid(), flush=True)
+time.sleep(100)' | head -n 1 >orphan.pid
 """
 
 
@@ -30,6 +40,7 @@ class RunnerTest(unittest.TestCase):
         (cls.root / "meson.build").write_text(PROJECT)
         (cls.root / "program.c").write_text("int main(void) { return 0; }\n")
         (cls.root / "tests/script_test.py").touch()
+        (cls.root / "orphans.sh").write_text(ORPHANS)
         subprocess.check_output(["meson", "setup", "build"], cwd=cls.root)
 
     def run_tests(self, *words, ci=""):
@@ -40,8 +51,9 @@ class RunnerTest(unittest.TestCase):
 
     def test_each_outcome_is_counted(self):
         output = self.run_tests("--full").stdout
-        self.assertEqual(output.splitlines().count("passed"), 2)
-        for text in ("the cause\nfailed: fails (status 3", "\nskipped: needs root", "\nfailed: hangs"):
+        self.assertEqual(output.splitlines().count("passed"), 3)
+        for text in ("the cause\nfailed: fails (status 3, CPU pressure ", "\nskipped: needs root",
+                     "\nfailed: hangs"):
             self.assertIn(text, output)
 
     def test_a_skip_fails_in_ci(self):
@@ -65,6 +77,42 @@ class RunnerTest(unittest.TestCase):
             ran = [line.split()[2] for line in lines if line.startswith("[")]
             self.assertCountEqual(ran, ["fails", "skips", *repeated], changed)
             self.assertEqual(lines.count("passed"), 2)
+
+    def test_a_journal_keeps_failures_instead_of_repeating_them(self):
+        self.run_tests("fails", "script", "--journal=journal")
+        output = self.run_tests("--journal=journal").stdout
+        self.assertIn("2 to run, 2 ran earlier", output)
+        self.assertIn("\nfailed: fails", output)
+        self.assertNotIn("the cause", output)
+
+    def test_other_programs_replace_the_built_ones(self):
+        (self.root / "packaged").mkdir()
+        (self.root / "packaged/program").write_text("#!/bin/sh\nexit 9\n")
+        (self.root / "packaged/program").chmod(0o755)
+        self.assertIn("failed: compiled (status 9", self.run_tests("compiled", "--programs=packaged").stdout)
+
+    @unittest.skipUnless(Path("/proc/thread-self/children").exists(), "the kernel does not list children")
+    def test_orphans_are_counted_and_stopped(self):
+        self.run_tests("orphans")
+        results = json.loads((self.root / "build/test-results.json").read_text())
+        self.assertGreaterEqual(results["orphans"]["cpu"], 0.3)
+        self.assertFalse(Path("/proc", (self.root / "build/orphan.pid").read_text().strip()).exists())
+
+    def test_under_pressure_only_one_test_runs(self):
+        tests = [suite.Test(name, [], {}, set(), 1, False, []) for name in "ab"]
+        schedule = Schedule(tests, {}, cores=8)
+        self.assertEqual(schedule.take([], pressure=0.9), tests[0])
+        self.assertIsNone(schedule.take(tests[:1], pressure=0.9))
+        self.assertEqual(schedule.take(tests[:1], pressure=0.1), tests[1])
+
+    def test_coverage_counts_each_line_of_the_product_once(self):
+        counts = {"net/loop/a.h": [1, 0, 0], "build/../net/loop/a.h": [0, 5, 0], "net/b.cc": [0],
+                  "tests/c.cc": [1], "/usr/include/d.h": [1]}
+        trace = []
+        for path, lines in counts.items():
+            trace += [f"SF:{line_coverage.ROOT / path}", *(f"DA:{n},{c}" for n, c in enumerate(lines, 1))]
+        rows = [row.split()[:2] for row in line_coverage.table(line_coverage.read_trace(trace))]
+        self.assertEqual(rows, [["net", "50.0%"], ["net/loop", "66.7%"], ["total", "50.0%"]])
 
     def test_the_longest_tests_that_fit_start_first(self):
         costs = {"short": (5, 5), "busy": (50, 90), "waits": (99, 1), "half": (10, 5), "alone": (200, 1)}

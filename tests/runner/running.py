@@ -3,8 +3,13 @@ import contextlib
 import os
 import signal
 import subprocess
+import sys
 import time
+from pathlib import Path
 
+import pressure
+
+REAPER = Path(__file__).resolve().with_name("reaper.py")
 EXIT_SKIPPED = 77
 CLEANUP_SECONDS = 60  # after SIGTERM, to stop daemons and remove namespaces
 TIME_SCALE = os.environ.get("MESH_TEST_TIME_SCALE") or "3"
@@ -27,10 +32,11 @@ class RunningTest:
         self.started = time.monotonic()
         self.deadline = self.started + test.timeout * (1 + float(TIME_SCALE))
         self.stopped = False
+        self.pressures = []
         environment = {"MALLOC_PERTURB_": "165", "MESH_TEST_TMPFS": "1", **os.environ,
                        "MESH_TEST_TIME_SCALE": TIME_SCALE, **test.environment}
         environment["PATH"] = os.pathsep.join([str(system_python_folder(build)), *os.get_exec_path()])
-        command = ["env", "--default-signal", *test.command]  # a shell's background job ignores SIGINT
+        command = [sys.executable, "-BIS", REAPER, *test.command]
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(command, cwd=build, env=environment, stdout=log, stderr=log,
                                             stdin=subprocess.DEVNULL, start_new_session=True)
@@ -49,7 +55,7 @@ class RunningTest:
         self.deadline = time.monotonic() + CLEANUP_SECONDS
 
     def poll(self):
-        """None while it runs. Then its outcome, wall time and CPU time."""
+        """None while it runs. Then its outcome, wall time, CPU time and CPU pressure."""
         pid, status, usage = os.wait4(self.process.pid, os.WNOHANG)
         if pid == 0:
             if time.monotonic() > self.deadline:
@@ -59,4 +65,4 @@ class RunningTest:
         self.signal_group(signal.SIGKILL)
         outcome = {0: "ok", EXIT_SKIPPED: "skip"}.get(self.process.returncode, "FAIL")
         return {"outcome": "TIMEOUT" if self.stopped else outcome, "seconds": self.seconds,
-                "cpu": usage.ru_utime + usage.ru_stime}
+                "cpu": usage.ru_utime + usage.ru_stime, "pressure": pressure.describe(self.pressures)}

@@ -1,9 +1,10 @@
-"""Decides which test starts next, from the recorded wall and CPU time of each."""
+"""Decides which test starts next, from the recorded costs and the measured CPU pressure."""
 from pathlib import Path
 
 COSTS = Path(__file__).with_name("costs.tsv")
 UNRECORDED = (10.0, 5.0)
 CORES_MIN = 0.2  # even a test that mostly waits has bursts
+PRESSURE_MAX = 0.5
 
 
 def read_costs():
@@ -29,8 +30,10 @@ class Schedule:
         seconds, cpu = self.costs[test]
         return self.cores if test.alone else min(1.0, self.slowdown * max(CORES_MIN, cpu / seconds))
 
-    def take(self, running):
+    def take(self, running, pressure=None):
         """The longest waiting test that fits beside the running ones, or None."""
+        if running and (pressure or 0) > PRESSURE_MAX:
+            return None
         free = self.cores - sum(map(self.cores_of, running))
         test = next((test for test in self.waiting if self.cores_of(test) <= free), None)
         if test:

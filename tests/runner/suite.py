@@ -3,6 +3,7 @@ import difflib
 import fnmatch
 import json
 from dataclasses import dataclass
+from pathlib import Path
 
 STAGES = {"quick": "quick linters", "e2e": "end-to-end tests", "other": "unit tests, simulator and linters"}
 
@@ -20,6 +21,11 @@ class Test:
     @property
     def stage(self):
         return next((stage for stage in STAGES if stage in self.suites), "other")
+
+    def use_programs(self, build, folder):
+        """Runs the programs in `folder`, which has the layout of `build`. Relative paths need no change."""
+        self.command = [str(folder / Path(word).relative_to(build)) if Path(word).is_relative_to(build)
+                        else word for word in self.command]
 
     def matches(self, pattern):
         return pattern in self.suites or fnmatch.fnmatchcase(self.name, pattern)
