@@ -57,6 +57,8 @@ finish() {
 
 # shellcheck source=scripts/host.sh
 . "$root/scripts/host.sh"
+# shellcheck source=scripts/lock.sh
+. "$root/scripts/lock.sh"
 
 mirror() { apt-get indextargets --format "\$(REPO_URI)" "Label: $1" | sed -n 1p; }
 
@@ -129,7 +131,7 @@ configure() {
   command -v mold >/dev/null && export CC_LD=mold CXX_LD=mold
   mkdir -p build
   CC="$cache$cc" CXX="$cache$cxx" meson setup "${again[@]}" "$folder" -Dui=enabled -Dwerror=true -Dbuildtype=debug -Doptimization=g -Ddcheck=true \
-    -Db_sanitize=address,undefined -Ddebug=false -Dc_args=-g1 -Dcpp_args=-g1 "$@" >"$folder.setup.log" 2>&1 || {
+    -Db_sanitize=address,undefined -Ddebug=false "$@" >"$folder.setup.log" 2>&1 || {
     tail -n 30 "$folder.setup.log" >&2
     return 1
   }
@@ -145,10 +147,13 @@ release() {
     -Dcpp_args="-Wno-maybe-uninitialized -Wno-array-bounds" "$@"
 }
 
-# quick FOLDER OPTION...: the same for the build that compiles fastest. Warnings are left to the other builds.
+# quick FOLDER OPTION...: the same for the build that compiles fastest. Warnings are errors only with Debian 12's
+# clang, so that a new warning in a later version does not stop a user's build.
 quick() {
-  configure "$1" clang clang++ -Dquick=true -Doptimization=0 -Db_sanitize=none -Db_staticpic=false -Dwerror=false \
-    -Dc_args=-w -Dcpp_args=-w "${@:2}"
+  local werror=false
+  [[ $(clang++ -dumpversion 2>/dev/null) != 14.* ]] || werror=true
+  configure "$1" clang clang++ -Dquick=true -Doptimization=0 -Db_sanitize=none -Db_staticpic=false -Dwerror=$werror \
+    -Dc_args= -Dcpp_args= "${@:2}"
 }
 
 # Reads ninja's output. If $progress is set, updates one line on a terminal, or prints a line for every 5% to a pipe.
@@ -167,7 +172,9 @@ show_progress() {
 
 # build FOLDER [TARGET...]: quiet unless it fails; then the first errors. The whole log is FOLDER.build.log.
 # `progress=1 build ...` also shows progress.
-build() {
+build() { (lock_machine build && run_ninja "$@"); }
+
+run_ninja() {
   local folder=$1
   shift
   # Huge pages save the compiler most of its page faults.
@@ -200,37 +207,13 @@ build_commit() {
   fi
   if grep -q "^option('ui'" "$tree/source/meson_options.txt"; then options=-Dui=disabled; fi
   # Older commits would download whatever Debian has today.
-  MBEDTLS_SOURCE=${MBEDTLS_SOURCE:-$(net/mbedtls/download.py)} bash -c '. "$0" && release build/release $1 && build build/release "${@:2}"' "$tree/source/scripts/lib.sh" "$options" "$@" >&2 ||
+  (lock_machine build; MBEDTLS_SOURCE=${MBEDTLS_SOURCE:-$(net/mbedtls/download.py)} bash -c '. "$0" && release build/release $1 && build build/release "${@:2}"' "$tree/source/scripts/lib.sh" "$options" "$@") >&2 ||
     die "$ref does not build"
   echo "$tree/source/build/release"
 }
 
 # build_release VERSION TARGET...: the same for one of the releases.
 build_release() { build_commit "build/releases/$1" "${release_commits[$1]}" "${@:2}"; }
-
-fuzz_options=(-Dfuzz=true -Db_lundef=false)
-
-fuzz_targets() { sed -n "/^fuzz_targets = {/,/^}/s/^ *'\([a-z0-9_]*\)'.*/\1/p" tests/fuzz/meson.build; }
-
-fuzz_build=build/clang
-
-# fuzz_one NAME CORPUS OPTION...: runs a built target with these libFuzzer options. It starts from its named seeds and
-# the inputs in build/fuzz/NAME/CORPUS, and adds new inputs there.
-# Prints "NAME: N runs" or "NAME: FAILED" with the end of its log. The input that broke it is in build/fuzz/NAME/.
-fuzz_one() {
-  local name=$1 folder=build/fuzz/$1 corpus=build/fuzz/$1/$2
-  shift 2
-  [ ! -f "tests/fuzz/$name.dict" ] || set -- "$@" -dict="tests/fuzz/$name.dict"
-  mkdir -p "$corpus" || return 1
-  if $fuzz_build/tests/fuzz/"${name}_fuzz" "$@" -timeout=10 -rss_limit_mb=2048 -print_final_stats=1 \
-    -artifact_prefix="$folder/" "$corpus" "tests/fuzz/corpus/$name" >"$folder/log" 2>&1; then
-    fuzz_runs=$(sed -n 's/^stat::number_of_executed_units: *//p' "$folder/log")
-    [ "${fuzz_runs:-0}" -gt 0 ] && printf '%s: %s runs\n' "$name" "$fuzz_runs" && return 0
-  fi
-  printf '%s: FAILED\n' "$name"
-  tail -n 30 "$folder/log"
-  return 1
-}
 
 # unpack_kernel FOLDER SUITE ARCH [PACKAGE...]: unpacks Debian's cloud kernel and the packages into that absolute path.
 unpack_kernel() (

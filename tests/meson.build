@@ -184,6 +184,7 @@ e2e_tests = {
   'transparency': {},
   'budgets': {},
   'socket_path': {'needs': needs_bpf + ['[http]']},
+  'shared_folders': {},
   'upstream_socket': {},
   'warm_connections': {'needs': needs_bpf + ['has:nft'], 'full': true, 'timeout': 300},
   'watch_lock': {'full': true},
@@ -257,6 +258,7 @@ test('mbedtls_download', find_program('e2e/mbedtls_download_test.py'), suite: 'e
 
 test('runner', find_program('runner/runner_test.py'), suite: 'lint', timeout: 60)
 test('scripts_host', find_program('scripts/host_test.py'), args: build_root, timeout: 60)
+test('scripts_release_check', requires, args: ['has:git', '--', files('scripts/release_check_test.py')], timeout: 60)
 
 subdir('hardening')
 subdir('contract')

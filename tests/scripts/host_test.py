@@ -87,6 +87,14 @@ class HostTest(unittest.TestCase):
             values = {option["name"]: option["value"] for option in options}
             self.assertEqual((values["mbedtls"], values["optimization"], values["debug"]), (path, "0", False))
 
+    def test_builds_wait_for_tests_and_tests_share_the_lock(self):
+        def is_free_for(holder, mode):
+            probe = f"lock_machine {holder}; bash -c '. scripts/lib.sh; lock_machine build'"  # must not wait
+            return self.shell(f"{probe} && flock -n {mode} lock true", MESH_LOCK="lock")[0] == 0
+        self.assertTrue(is_free_for("test", "--shared"))
+        self.assertFalse(is_free_for("test", "--exclusive"))
+        self.assertFalse(is_free_for("build", "--shared"))
+
     def test_plain_meson_test_leaves_out_the_slow_suites(self):
         def listed(*options):
             return subprocess.check_output(["meson", "test", "-C", BUILD, "--no-rebuild", "--list", *options])

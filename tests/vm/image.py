@@ -50,8 +50,11 @@ def write(root, path, data, mode=0o644):
 def install(root, program, folder):
     """Copies a program and its shared libraries."""
     write(root, f"{folder}/{Path(program).name}", Path(program).read_bytes(), 0o755)
-    for library in re.findall(r"(/\S+) \(0x", run(["ldd", program], timeout=60, check=False)[1]):
-        if not (root / library[1:]).exists():
+    libraries = run(["ldd", str(Path(program).resolve())], timeout=60, check=False)[1]
+    for library in re.findall(r"(/\S+) \(0x", libraries):
+        if "/lib/meshd/" in library:  # bundled with a packaged program
+            write(root, f"usr/lib/meshd/{Path(library).name}", Path(library).read_bytes(), 0o755)
+        elif not (root / library[1:]).exists():
             write(root, library, Path(library).read_bytes(), 0o755)
 
 

@@ -1,0 +1,102 @@
+#!/usr/bin/env python3
+"""Runs scripts/release-check in a small repository that has its own stages."""
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+PASSES = "echo 1 passed, 0 failed"
+
+
+class ReleaseCheckTest(unittest.TestCase):
+    def setUp(self):
+        self.folder = Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.folder)
+        self.checkout = self.folder / "checkout"
+        shutil.copytree(ROOT / "scripts", self.checkout / "scripts")
+        shutil.copy(ROOT / ".gitignore", self.checkout)
+        (self.checkout / "product").write_text("committed\n")
+        self.git("init")
+
+    def git(self, *words):
+        subprocess.run(["git", "-c", "user.name=test", "-c", "user.email=test@example.com",
+                        "-c", "commit.gpgsign=false", *words],
+                       cwd=self.checkout, check=True, capture_output=True)
+
+    def commit(self, *stages):
+        rows = [(name, f'echo {name} >>"$OUTSIDE/ran"; {command}', *rest) for name, command, *rest in stages]
+        (self.checkout / "scripts/release_check/stages.py").write_text(
+            f"from stage import Stage\nSTAGES = [Stage(*row) for row in {rows!r}]\n")
+        self.git("add", ".")
+        self.git("commit", "--message", "stages")
+
+    def check(self, *words, status=0, runs):
+        (self.folder / "ran").write_text("")
+        environment = {**os.environ, "OUTSIDE": str(self.folder), "MESH_LOCK": "none", "MESH_UPDATE": "1"}
+        done = subprocess.run(["checkout/scripts/release-check", "--work", "work", *words], cwd=self.folder,
+                              env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        self.assertEqual((done.returncode, (self.folder / "ran").read_text().split()), (status, runs.split()),
+                         done.stdout)
+        return done.stdout
+
+    def test_only_evidence_of_success_passes(self):
+        self.commit(("build-a", "false"), ("blocked", PASSES, ["build-a"]), ("silent", "true"),
+                    ("empty", "echo 0 passed, 0 failed"), ("skips", f"{PASSES}, 1 skipped"),
+                    ("exits", f"{PASSES}; exit 1"), ("good", f'[[ $CI && ! $MESH_UPDATE ]] && {PASSES}'))
+        output = self.check(status=1, runs="build-a silent empty skips exits good")
+        self.assertRegex(output, r"blocked +not run +needs build-a")
+        self.assertRegex(output, r"good +passed.*\n\n1 passed, 6 failed\n$")
+
+    def test_selection(self):
+        self.commit(("build-a", "true"), ("build-b", "true", ["build-a"]), ("one", PASSES, ["build-b"]),
+                    ("two", PASSES), ("extra", PASSES, [], True))
+        self.assertIn("the stages are build-a", self.check("three", status=2, runs=""))
+        self.assertRegex(self.check("one", runs="build-a build-b one"), "two +not run")
+        self.check("--status", status=1, runs="")
+        self.check(runs="two")
+        self.check("--all", runs="extra")
+
+    def test_a_failure_is_repeated_only_on_request_and_stays_visible(self):
+        self.commit(("build-a", "true"), ("flaky", f'[[ $JOURNAL = */flaky.2.journal ]] && {PASSES}'))
+        self.check(status=1, runs="build-a flaky")
+        self.check(status=1, runs="")
+        self.assertRegex(self.check("--again", runs="flaky"), "flaky +passed.*attempt 1 failed")
+
+    def test_it_resumes_after_an_interruption_or_a_kill(self):
+        for stop, status in (("kill $PPID; exec sleep 100", 1), ("kill -KILL $PPID", -9)):
+            long = f'if [ -e "$JOURNAL" ]; then {PASSES}; else touch "$JOURNAL"; {stop}; fi'
+            self.commit(("first", PASSES), ("long", long), ("last", PASSES))
+            self.check(status=status, runs="first long")
+            self.assertRegex(self.check(runs="long last"), "long +passed.*interruptions: 1")
+
+    def test_the_checkout_does_not_affect_it(self):
+        self.commit(("deletes", f'rm -rf "$OUTSIDE/checkout" && {PASSES}'),
+                    ("reads", f"grep committed product && git log && {PASSES}"))
+        (self.checkout / "product").write_text("edited\n")
+        self.assertIn("uncommitted changes are not checked", self.check(runs="deletes reads"))
+
+    def test_results_belong_to_one_commit(self):
+        self.commit(("one", PASSES))
+        self.check(runs="one")
+        self.commit(("one", "false"))
+        self.check(status=1, runs="one")
+        self.check("--commit", "HEAD~", runs="")
+
+    def test_a_modified_copy_proves_nothing(self):
+        self.commit(("edits", f"echo >product; {PASSES}"), ("next", PASSES))
+        self.assertRegex(self.check(status=1, runs="edits"), "edits +failed.*modified: M product")
+
+    def test_the_real_stages_build_first_and_follow_what_they_need(self):
+        sys.path.insert(0, str(self.checkout / "scripts/release_check"))
+        from stages import STAGES
+        self.assertEqual(STAGES, sorted(STAGES, key=lambda stage: not stage.is_build))
+        for number, stage in enumerate(STAGES):
+            self.assertLessEqual(set(stage.needs), {earlier.name for earlier in STAGES[:number]})
+            self.assertTrue(os.access(ROOT / stage.command.split()[0], os.X_OK), stage)
+
+
+unittest.main()
