@@ -2,7 +2,7 @@
 // size, so a thread with more requests in flight pays for malloc's slow path on most of them.
 //
 // Recycling is off until a thread enables it. Blocks are ordinary malloc blocks, so any thread may free them.
-// With AddressSanitizer it stays off, so that every use after free is still reported.
+// With ASan or TSan it stays off, so that every use after free is still reported.
 #pragma once
 
 #include <array>
@@ -18,10 +18,10 @@
 
 namespace mesh {
 
-#if defined(__SANITIZE_ADDRESS__)
+#if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 inline constexpr bool kRecyclingAvailable = false;
 #elif defined(__has_feature)
-inline constexpr bool kRecyclingAvailable = !__has_feature(address_sanitizer);
+inline constexpr bool kRecyclingAvailable = !__has_feature(address_sanitizer) && !__has_feature(thread_sanitizer);
 #else
 inline constexpr bool kRecyclingAvailable = true;
 #endif

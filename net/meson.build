@@ -37,7 +37,7 @@ net_dependencies = [base, libuv, liburing, llhttp, nghttp2, dependency('zlib')] 
 net_kwargs = {'include_directories': root, 'implicit_include_directories': false, 'override_options': together,
   'cpp_pch': pch, 'cpp_args': net_args + profile_args, 'dependencies': net_dependencies + [shared_pch]}
 # A separate unit, because the simulator links its own loop instead.
-net_loop_lib = static_library('net_loop', 'loop/loop.cc', 'loop/timer_uv.cc', kwargs: net_kwargs)
+net_loop_lib = static_library('net_loop', 'loop/loop.cc', 'loop/timer_uv.cc', 'loop/tsan_close.cc', kwargs: net_kwargs)
 net_crypto_lib = static_library('net_crypto', crypto_sources,
   kwargs: net_kwargs + {'dependencies': net_dependencies + [mbedtls], 'override_options': always_optimized, 'cpp_pch': base_pch})
 net_lib = static_library('net',

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "base/text/time_text.h"
+#include "base/thread_sanitizer.h"
 #include "daemon/process/memory_file.h"
 #include "daemon/process/reexec.h"
 
@@ -90,7 +91,8 @@ Result<std::unique_ptr<Successor>> Successor::launch(Binary binary, std::vector<
   sigset_t before;
   sigfillset(&all);
   pthread_sigmask(SIG_SETMASK, &all, &before);
-  const pid_t monitor = _Fork();
+  // ThreadSanitizer does not notice _Fork(), so the child could inherit one of its locks.
+  const pid_t monitor = MESH_THREAD_SANITIZER ? fork() : _Fork();
   if (monitor == 0) run_monitor(plan);
   const int failure = errno;
   pthread_sigmask(SIG_SETMASK, &before, nullptr);

@@ -19,7 +19,7 @@ struct Recycling {
   ~Recycling() { stop_recycling(); }
 };
 
-TEST_CASE("a freed block is reused, except under AddressSanitizer") {
+TEST_CASE("a freed block is reused, except under a sanitizer") {
   const Recycling on;
   void* const first = allocate_block(100);
   free_block(first, 100);
@@ -27,7 +27,7 @@ TEST_CASE("a freed block is reused, except under AddressSanitizer") {
   if (__asan_address_is_poisoned != nullptr) {
     EXPECT(__asan_address_is_poisoned(first) == 1);
     EXPECT(__asan_address_is_poisoned(static_cast<char*>(second) + 100) == 1);
-  } else {
+  } else if (kRecyclingAvailable) {
     EXPECT(first == second);
   }
   free_block(second, 100);
