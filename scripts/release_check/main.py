@@ -19,12 +19,17 @@ STAGE_HOURS_MAX = 6
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 # These variables change what the tests check or which files they read.
 DROPPED_PREFIXES = ("MESH_", "E2E_", "GIT_", "PYTHONPATH")
+# The stage holds the lock itself, so that after this process is killed, the next run waits for that stage.
+LAUNCHER = '. scripts/lib.sh && lock_machine build && exec bash -c "$0" 2>&1'
 
 
 def environment(journal: Path) -> dict[str, str]:
     kept = {name: value for name, value in os.environ.items() if not name.startswith(DROPPED_PREFIXES)}
-    # CI turns skipped tests into failures. This process holds the machine's lock.
-    return kept | {"CI": "true", "MESH_LOCK": "none", "JOURNAL": str(journal), "PYTHONUNBUFFERED": "1"}
+    lock = os.environ.get("MESH_LOCK", "")
+    if lock == "none":
+        lock = str(journal.with_name("stage.lock"))
+    # CI turns skipped tests into failures.
+    return kept | {"CI": "true", "MESH_LOCK": lock, "JOURNAL": str(journal), "PYTHONUNBUFFERED": "1"}
 
 
 def modified_files() -> str:
@@ -46,8 +51,8 @@ def stop(process: subprocess.Popen[bytes]) -> None:
 def execute(stage: Stage, log: Path) -> tuple[bool, str]:
     """Returns whether the stage passed, and a summary."""
     with log.open("ab") as output:
-        process = subprocess.Popen(["bash", "-c", stage.command], stdin=subprocess.DEVNULL, stdout=output,
-                                   stderr=output, env=environment(log.with_suffix(".journal")),
+        process = subprocess.Popen(["bash", "-c", LAUNCHER, stage.command], stdin=subprocess.DEVNULL,
+                                   stdout=output, env=environment(log.with_suffix(".journal")),
                                    start_new_session=True)
     try:
         status = process.wait(STAGE_HOURS_MAX * 3600)
@@ -74,19 +79,20 @@ def run_stage(stage: Stage, results: Results) -> None:
     print(f"== {stage.name}: {attempt.outcome}", flush=True)
 
 
-def is_due(stage: Stage, results: Results, again: bool) -> bool:
-    outcome = results.outcome(stage.name)
-    if results.unmet_needs(stage) or (stage.is_build and outcome == "passed"):
-        return False  # another build could differ from the one that earlier stages tested
-    return again or outcome not in ("passed", "failed")
+def interrupt(*_: object) -> None:
+    for number in STOP_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)  # the stage must finish its cleanup
+    raise KeyboardInterrupt
 
 
 def run_stages(stages: list[Stage], results: Results, again: bool) -> None:
     for number in STOP_SIGNALS:
         if signal.getsignal(number) != signal.SIG_IGN:  # as under nohup
-            signal.signal(number, signal.default_int_handler)
+            signal.signal(number, interrupt)
+    if again:
+        results.reopen(stages)
     for stage in stages:
-        if not is_due(stage, results, again):
+        if results.unmet_needs(stage) or results.outcome(stage.name) in ("passed", "failed"):
             continue
         if modified := modified_files():
             print(f"== stopped, because {Path.cwd()} differs from the commit: {modified}")

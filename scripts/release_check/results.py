@@ -36,11 +36,16 @@ class Results:
     def unmet_needs(self, stage: Stage) -> list[str]:
         return [name for name in stage.needs if self.outcome(name) != "passed"]
 
+    def reopen(self, stages: list[Stage]) -> None:
+        """Adds an attempt to each finished stage. A passed build stays, because stages have tested it."""
+        for stage in stages:
+            outcome = self.outcome(stage.name)
+            if outcome == "failed" or (outcome == "passed" and not stage.is_build):
+                self.attempts[stage.name].append(Attempt())
+        self.save()
+
     def start(self, name: str) -> Attempt:
-        """Continues an unfinished attempt, or begins the next one."""
-        if self.outcome(name) != "unfinished":
-            self.attempts.setdefault(name, []).append(Attempt())
-        attempt = self.attempts[name][-1]
+        attempt = self.attempts.setdefault(name, [Attempt()])[-1]
         attempt.starts += 1
         self.save()
         return attempt
@@ -57,7 +62,7 @@ class Results:
         notes += [f"attempt {number} {each.outcome}" for number, each in enumerate(earlier, 1)]
         if last.starts > 1:
             notes.append(f"interruptions: {last.starts - 1}")
-        if last.outcome != "passed":
+        if last.starts and last.outcome != "passed":
             notes.append(f"see {self.log(stage.name).name}")
         return stage.name, last.outcome, f"{last.seconds / 60:.0f}", "; ".join(notes)
 

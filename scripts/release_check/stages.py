@@ -11,7 +11,8 @@ STAGES = [
     Stage("build-amd64", f"packaging/release --arch amd64 --out {DIST}/1"
                          f" && packaging/release --arch amd64 --repack --revision 2 --out {DIST}/2"),
     Stage("build-e2e", f"scripts/test --packages {DIST}/1 --full --build-only", ("build-amd64",)),
-    Stage("build-arm64", f"packaging/release --arch arm64 --out {DIST}/1"),
+    Stage("build-arm64", f"packaging/release --arch arm64 --out {DIST}/1"
+                         f" && scripts/platforms --packages {DIST}/1 arm64-build"),
     Stage("build-releases", "scripts/upgrade --build-only"),
     Stage("build-fuzzers", "scripts/fuzz --build-only"),
     Stage("build-threads", "scripts/test --threads --build-only", optional=True),
@@ -24,7 +25,8 @@ STAGES = [
     Stage("vm", f"scripts/vm --build {PACKAGED}", ("build-e2e",)),
     Stage("nspawn", f"scripts/nspawn --packages {DIST}", ("build-amd64",)),
     Stage("platforms", f"scripts/platforms --packages {DIST}/1", ("build-amd64", "build-arm64")),
-    Stage("clients", f"scripts/clients --build {PACKAGED}", ("build-e2e",)),
+    Stage("clients", f"MESH_IMAGE_FILE=$(realpath {DIST}/1/*-amd64.oci.tar)"
+                     f" scripts/clients --build {PACKAGED}", ("build-e2e",)),
     Stage("fuzz", "scripts/fuzz --no-save --seconds 20", ("build-fuzzers",)),
 
     Stage("threads", f"{TEST} --threads", ("build-threads",), optional=True),

@@ -33,7 +33,7 @@ def crash(daemon, program):
     expect(found, f"no frame of main() in {lines}")
     path, number = found[-1]
     text = (ROOT / path).read_text().splitlines()[int(number) - 1]
-    expect(re.search(r"::run\w*\(", text), f"{path}:{number} does not run the daemon: {text}")
+    expect(re.search(r"\b(run\w*|serve)\(", text), f"{path}:{number} is the wrong line: {text}")
     return f"{path}:{number}"
 
 

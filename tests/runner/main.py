@@ -36,14 +36,19 @@ class Results(dict):
     def load(self):
         try:
             self.update(json.loads(self.path.read_text()))
-        except (OSError, ValueError):
-            pass  # every test runs again
+        except FileNotFoundError:
+            pass
+        except ValueError:
+            sys.exit(f"{self.path} is corrupt; delete it to run every test again")
 
     def add(self, test, result):
         self.load()  # another run may have added results
         self[test.name] = result
         temporary = self.path.with_suffix(f".{os.getpid()}")
-        temporary.write_text(json.dumps(self))
+        with temporary.open("w") as file:
+            json.dump(self, file)
+            file.flush()
+            os.fsync(file.fileno())
         temporary.replace(self.path)
 
     def has_passed(self, test, fingerprint):
@@ -68,7 +73,7 @@ def report(run, result, position):
             f"log {os.path.relpath(run.log)})")
 
 
-def run_schedule(schedule, build, on_result):
+def run_schedule(schedule, build, logs, on_result):
     """A signal or an exception stops the tests that are running."""
     running, signals, printed = [], [], time.monotonic()
     meter = Pressure()
@@ -81,7 +86,7 @@ def run_schedule(schedule, build, on_result):
                 sys.exit("interrupted; add --resume to continue")
             pressure = meter.measure()
             while test := schedule.take([run.test for run in running], pressure):
-                running.append(RunningTest(test, build))
+                running.append(RunningTest(test, build, logs))
             time.sleep(POLL_SECONDS)
             for run in list(running):
                 if pressure is not None:
@@ -126,7 +131,8 @@ def run_tests(tests, options):
         results.add(run.test, {**result, "fingerprint": fingerprints[run.test], "verdict": verdict})
         print(verdict, file=options.tally, flush=True)
 
-    run_schedule(schedule, folder, on_result)
+    logs = options.journal.with_suffix(".logs") if options.journal else folder / "test-logs"
+    run_schedule(schedule, folder, logs, on_result)
 
 
 def record_costs(tests, build):

@@ -86,10 +86,13 @@ class RunnerTest(unittest.TestCase):
         self.assertNotIn("the cause", output)
 
     def test_other_programs_replace_the_built_ones(self):
-        (self.root / "packaged").mkdir()
-        (self.root / "packaged/program").write_text("#!/bin/sh\nexit 9\n")
-        (self.root / "packaged/program").chmod(0o755)
-        self.assertIn("failed: compiled (status 9", self.run_tests("compiled", "--programs=packaged").stdout)
+        program = self.root / "some/packaged/program"
+        program.parent.mkdir(parents=True)
+        program.write_text("#!/bin/sh\nexit 9\n")
+        program.chmod(0o755)
+        output = self.run_tests("compiled", "script", "--programs=some/packaged").stdout
+        self.assertIn("failed: compiled (status 9", output)
+        self.assertIn("ok   script", output)
 
     @unittest.skipUnless(Path("/proc/thread-self/children").exists(), "the kernel does not list children")
     def test_orphans_are_counted_and_stopped(self):

@@ -25,9 +25,9 @@ def system_python_folder(build):
 
 
 class RunningTest:
-    def __init__(self, test, build):
+    def __init__(self, test, build, logs):
         self.test = test
-        self.log = build / "test-logs" / f"{test.name}.log"
+        self.log = logs / f"{test.name}.log"
         self.log.parent.mkdir(exist_ok=True)
         self.started = time.monotonic()
         self.deadline = self.started + test.timeout * (1 + float(TIME_SCALE))

@@ -2,6 +2,7 @@
 import difflib
 import fnmatch
 import json
+import os
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -24,8 +25,10 @@ class Test:
 
     def use_programs(self, build, folder):
         """Runs the programs in `folder`, which has the layout of `build`. Relative paths need no change."""
-        self.command = [str(folder / Path(word).relative_to(build)) if Path(word).is_relative_to(build)
-                        else word for word in self.command]
+        for number, word in enumerate(self.command):
+            path = Path(os.path.normpath(word))  # meson names a source as BUILD/../FILE
+            if path.is_relative_to(build):
+                self.command[number] = str(folder / path.relative_to(build))
 
     def matches(self, pattern):
         return pattern in self.suites or fnmatch.fnmatchcase(self.name, pattern)

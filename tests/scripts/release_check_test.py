@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Runs scripts/release-check in a small repository that has its own stages."""
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -73,6 +74,13 @@ class ReleaseCheckTest(unittest.TestCase):
             self.check(status=status, runs="first long")
             self.assertRegex(self.check(runs="long last"), "long +passed.*interruptions: 1")
 
+    def test_a_repetition_resumes_too(self):
+        once = '[[ $JOURNAL = *.2.journal ]] && mkdir "$JOURNAL" && kill $PPID && exec sleep 100'
+        self.commit(("first", PASSES), ("long", f"{once}; {PASSES}"), ("last", PASSES))
+        self.check(runs="first long last")
+        self.assertIn("1 passed, 2 failed", self.check("--again", status=1, runs="first long"))
+        self.check(runs="long last")
+
     def test_the_checkout_does_not_affect_it(self):
         self.commit(("deletes", f'rm -rf "$OUTSIDE/checkout" && {PASSES}'),
                     ("reads", f"grep committed product && git log && {PASSES}"))
@@ -96,7 +104,8 @@ class ReleaseCheckTest(unittest.TestCase):
         self.assertEqual(STAGES, sorted(STAGES, key=lambda stage: not stage.is_build))
         for number, stage in enumerate(STAGES):
             self.assertLessEqual(set(stage.needs), {earlier.name for earlier in STAGES[:number]})
-            self.assertTrue(os.access(ROOT / stage.command.split()[0], os.X_OK), stage)
+            script = re.search(r"(scripts|packaging)/\S+", stage.command)[0]
+            self.assertTrue(os.access(ROOT / script, os.X_OK), stage)
 
 
 unittest.main()
