@@ -11,6 +11,7 @@
 
 #include "base/os/file.h"
 #include "base/os/spawn.h"
+#include "base/os/uninitialized.h"
 
 namespace mesh::agent {
 namespace {
@@ -53,7 +54,7 @@ Status ProgramRun::start(net::Loop& loop, const std::vector<std::string>& words)
 
 // One read a turn, however much it writes.
 void ProgramRun::read_output() {
-  std::array<char, 64 * 1024> buffer;  // what a pipe holds
+  MESH_UNINITIALIZED std::array<char, 64 * 1024> buffer;  // what a pipe holds
   const ssize_t size = read(pipe_.get(), buffer.data(), buffer.size());
   if (size > 0) output_.append(buffer.data(), std::min(static_cast<std::size_t>(size), model::kCheckOutputMax - output_.size()));
   else if (size == 0 || errno != EAGAIN) has_output_.reset();

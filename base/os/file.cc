@@ -12,6 +12,7 @@
 #include <system_error>
 
 #include "base/os/open_file.h"
+#include "base/os/uninitialized.h"
 
 namespace mesh {
 namespace {
@@ -43,7 +44,7 @@ Error too_large(const std::string& path, ByteCount max) {
 }
 
 Result<Bytes> read_to_end(int fd, const std::string& path, ByteCount max) {
-  char chunk[16 * 1024];  // not initialized, which would cost more than reading a small file
+  MESH_UNINITIALIZED char chunk[16 * 1024];  // not initialized, which would cost more than reading a small file
   Bytes content;
   for (;;) {
     MESH_TRY(n, read_some(fd, chunk, sizeof chunk, path));

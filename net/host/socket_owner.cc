@@ -16,6 +16,7 @@
 #include <map>
 
 #include "base/clock.h"
+#include "base/os/uninitialized.h"
 #include "net/host/own_address.h"
 #include "net/socket/sockets.h"
 
@@ -185,7 +186,7 @@ Result<SocketFacts> SocketOwner::listener_at(const Address& where) {
 Result<SocketFacts> SocketOwner::ask(const Question& question) {
   const DiagRequest request = question.request(++sequence_);
   if (::send(fd_.get(), &request, sizeof request, MSG_DONTWAIT | MSG_NOSIGNAL) < 0) return socket_error("sock_diag", errno);
-  alignas(nlmsghdr) std::array<char, kAnswerBytesMax> answer;
+  alignas(nlmsghdr) MESH_UNINITIALIZED std::array<char, kAnswerBytesMax> answer;
   for (int n = 0; n < kStaleAnswersMax; ++n) {
     const ssize_t size = ::recv(fd_.get(), answer.data(), answer.size(), MSG_DONTWAIT);
     if (size < 0) return socket_error("sock_diag", errno);

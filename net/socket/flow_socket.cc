@@ -6,6 +6,7 @@
 #include <cerrno>
 
 #include "base/check.h"
+#include "base/os/uninitialized.h"
 #include "net/socket/sockets.h"
 
 namespace mesh::net {
@@ -44,8 +45,8 @@ Address FlowSocket::local() const { return local_endpoint(socket_.get()).address
 // that follows a success. If that error does not recur, it was such a refusal.
 void FlowSocket::send(std::span<const ByteView> datagrams) {
   CHECK(datagrams.size() <= kFlowSendBatchMax);
-  std::array<iovec, kFlowSendBatchMax> pieces;
-  std::array<mmsghdr, kFlowSendBatchMax> messages;
+  MESH_UNINITIALIZED std::array<iovec, kFlowSendBatchMax> pieces;
+  MESH_UNINITIALIZED std::array<mmsghdr, kFlowSendBatchMax> messages;
   for (std::size_t i = 0; i < datagrams.size(); ++i) {
     pieces[i] = {const_cast<char*>(datagrams[i].data()), datagrams[i].size()};
     messages[i] = {};
