@@ -69,7 +69,7 @@ Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOpti
                .script_socket = options.script_socket,
                .may_hold = [this](const model::CheckDefinition& check) { return may_hold(check); },
                .namespace_of = [this](const model::CheckDefinition& check) { return container_alias_of(local_, check); },
-               .may_probe = [this](const std::string& id, const net::Address& target) { return check_probe_target(*view_, id, target); },
+               .may_probe = [this](const std::string& id, const net::Address& target) { return probe_guard_.check(*view_, options_.snapshot().get(), id, target); },
                .sockets = {[this](const std::string& id, const std::string& path) { return socket_guard_.check_target(options_.snapshot().get(), id, path); },
                            [this](const std::string& id, const std::string& bound) { return socket_guard_.check(options_.snapshot().get(), id, bound); }}}),
       external_(loop, servers_, rng.fork(), options.node),

@@ -23,6 +23,7 @@
 #include "agent/state/catalog_link.h"
 #include "agent/checks/external.h"
 #include "agent/checks/runner.h"
+#include "agent/claims/probe_guard.h"
 #include "agent/checks/sidecar_health.h"
 #include "agent/containers/registrations.h"
 #include "agent/control.h"
@@ -171,6 +172,7 @@ class Agent {
   LocalState local_;
   ServerClient servers_;
   CatalogLink link_;
+  ProbeGuard probe_guard_;
   proxy::SocketGuard socket_guard_{options_.reserved_paths};
   CheckRunner checks_;
   ExternalChecks external_;

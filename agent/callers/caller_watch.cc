@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "agent/claims/closed_ports.h"
+#include "agent/claims/file_claims.h"
 #include "agent/proxy_config/proxy_feed.h"
 #include "base/telemetry/log.h"
 #include "model/names.h"
@@ -53,7 +53,7 @@ void add_reserved_processes(const LocalState& local, std::vector<ServiceProcess>
 
 std::vector<ServiceProcess> processes_of(const LocalState& local, const model::Catalog& catalog) {
   const std::set<std::uint16_t> declared = declared_ipv6_ports(local);
-  const ClosedPorts closed(local, catalog);
+  const FileClaims files(local, catalog);
   std::vector<ServiceProcess> all;
   for (const auto& [id, service] : local.services()) {
     if (service.in_namespace) continue;  // a host process on the same port must not get its identity
@@ -76,10 +76,13 @@ std::vector<ServiceProcess> processes_of(const LocalState& local, const model::C
     if (service.is_nomad_job())
       for (net::Address& at : one.listens) at.ip = nomad_job_ip(at.ip, local.node());
     if (service.claims.remote_only) one.listens.clear();
-    if (!closed.winners_over(service).empty()) {
+    if (!files.winners_over(service).empty()) {
       one.listens.clear();
       one.ipv6_ports.clear();
     }
+    one.yields_to = files.owners_over(service);
+    if (const auto ip = dial_ip(local.node().address); ip && !one.yields_to.empty() && !one.listens.empty() && !model::is_ip(service.instance.address))
+      for (const model::ServicePort& port : service.instance.ports) one.published.push_back({*ip, port.port});
     if (service.tracks_addresses()) {
       const std::string resolved = local.host_address(service.instance.address, catalog.instance(local.node().id, id));
       one.addresses = declared_addresses(local.node(), service.instance, resolved.empty() || resolved.starts_with("127.") ? service.instance.address : resolved);

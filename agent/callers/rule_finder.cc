@@ -149,6 +149,13 @@ FoundRules RuleFinder::find(const std::vector<ServiceProcess>& services) {
   round.drop_later_rules();
   std::erase_if(loopback_, [&](const auto& known) { return !ids.contains(known.first); });
   std::erase_if(listeners_, [&](const auto& known) { return !ids.contains(known.first); });
+  std::map<std::string, std::string> displaced;
+  for (const ServiceProcess& service : services)
+    if (std::string owner = listening_owner(round, service); !owner.empty()) {
+      // An inferred rule could give the owner's processes this service's identity.
+      if (listeners_.erase(service.id) != 0) round.note(service, false, fmt::format("{} listens on its port", owner));
+      displaced.emplace(service.id, std::move(owner));
+    }
   for (const ServiceProcess& service : services)
     if (!has_rule(service) && service.infer && !management_.contains(service.id)) find_default(round, service);
   std::erase_if(units_, [&](const auto& known) { return !round.services_of_unit.contains(known.first); });
@@ -162,6 +169,7 @@ FoundRules RuleFinder::find(const std::vector<ServiceProcess>& services) {
   find_ranges(round, services, found.addresses);
   addresses_ = found.addresses;
   find_own_ports(round, services, found.addresses);
+  for (auto& [id, owner] : displaced) found.addresses[id].displaced_by = std::move(owner);
   return found;
 }
 
@@ -340,6 +348,22 @@ void RuleFinder::find_ranges(Round& round, const std::vector<ServiceProcess>& se
         (matches(rule->second, socket.facts) ? own : others).insert(socket.local.port);
     find_port_ranges(service.ranges, own, others, found[service.id]);
   }
+}
+
+// For FoundAddresses::displaced_by. Call this before inferred rules are added.
+std::string RuleFinder::listening_owner(Round& round, const ServiceProcess& service) {
+  if (service.yields_to.empty()) return {};
+  std::vector<net::Address> addresses = listening_addresses(round, service);
+  addresses.insert(addresses.end(), service.published.begin(), service.published.end());
+  for (const net::Address& at : addresses) {
+    const auto& socket = round.listener_at(at);
+    if (!socket.ok()) continue;
+    for (const proxy::RangeOwner& owner : service.yields_to) {
+      const auto is_owners = [&](const proxy::ProcessRule& rule) { return rule.service == owner.service && matches(rule, *socket); };
+      if (owner.ports.holds(at.port) && std::ranges::any_of(round.rules, is_owners)) return owner.service;
+    }
+  }
+  return {};
 }
 
 // ---- the default ----

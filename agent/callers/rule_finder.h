@@ -30,6 +30,7 @@
 #include "agent/callers/address_finder.h"
 #include "agent/callers/host_view.h"
 #include "agent/proxy/snapshot/process_rules.h"
+#include "agent/proxy/snapshot/range_owner.h"
 #include "model/service/service.h"
 #include "net/address.h"
 
@@ -52,6 +53,8 @@ struct ServiceProcess {
   bool closes_own_ports = false;  // see FoundAddresses::own_ports
   bool is_management = false;     // it may be the management port of a service whose name and a hyphen start its own
   model::PortRanges ranges{};
+  proxy::RangeOwners yields_to{};
+  std::vector<net::Address> published{};  // with yields_to: its ports at the node's address, if the catalog lists them there
 
   friend bool operator==(const ServiceProcess&, const ServiceProcess&) = default;
 };
@@ -109,6 +112,7 @@ class RuleFinder {
   bool belongs_to_application(Round& round, const ServiceProcess& management, const std::vector<ServiceProcess>& services);
   static std::vector<net::Address> listening_addresses(const Round& round, const ServiceProcess& service);
   void find_ranges(Round& round, const std::vector<ServiceProcess>& services, AddressesByInstance& found);
+  static std::string listening_owner(Round& round, const ServiceProcess& service);
   void look_at_listener(Round& round, const ServiceProcess& service);
   void find_written(Round& round, const ServiceProcess& service);
   void find_default(Round& round, const ServiceProcess& service);

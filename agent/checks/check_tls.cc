@@ -30,6 +30,8 @@ Result<net::DialTarget> dial_target(const Result<net::HostPort>& where, DialOpti
   if (!where.ok()) return where.error();
   if (const auto ip = net::IpAddress::parse(where->host); ip.ok() && net::is_namespace_alias(*ip) && options.own_namespace != *ip)
     return error(Code::Denied, "{} is reserved for another instance's network namespace; use the application's address", where->host);
+  if (const auto ip = net::IpAddress::parse(where->host == "localhost" ? "127.0.0.1" : where->host); ip.ok() && options.may_probe)
+    MESH_TRY_STATUS(options.may_probe(options.check.check_id, {*ip, where->port}));
   net::DialTarget target{*where, options.deadline};
   if (!options.check.socket_path.empty()) target.endpoint = net::UnixPath{options.check.socket_path};
   if (options.tls == nullptr) return target;

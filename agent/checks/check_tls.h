@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "agent/checks/run.h"
 #include "model/config/config.h"
 #include "model/service/check.h"
 #include "net/tls/dial.h"
@@ -34,6 +35,7 @@ struct DialOptions {
   std::vector<std::string> alpn{};
   bool client_certificate = false;
   std::optional<net::IpAddress> own_namespace{};  // as in RunParts
+  MayProbe may_probe{};
 };
 
 // Denied if `where` is the alias of another network namespace. Host names never resolve to an alias.

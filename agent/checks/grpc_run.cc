@@ -46,7 +46,7 @@ GrpcRun::GrpcRun(const RunParts& parts, OnDone on_done)
       deadline_(parts.deadline),
       check_peer_(parts.peer_check()),
       on_done_(std::move(on_done)),
-      dial_(parts.loop, dial_target(parse_host_port(std::string_view(where_).substr(0, where_.find('/'))), {parts.check, deadline_, tls_ ? &parts.tls : nullptr, {"h2"}, parts.client_certificate, parts.own_namespace}),
+      dial_(parts.loop, dial_target(parse_host_port(std::string_view(where_).substr(0, where_.find('/'))), {parts.check, deadline_, tls_ ? &parts.tls : nullptr, {"h2"}, parts.client_certificate, parts.own_namespace, parts.may_probe}),
             [this](Result<std::unique_ptr<net::ByteStream>> connected) { ask(std::move(connected)); }) {}
 
 void GrpcRun::ask(Result<std::unique_ptr<net::ByteStream>> connected) {

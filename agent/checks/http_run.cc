@@ -54,15 +54,13 @@ HttpRun::HttpRun(const RunParts& parts, OnDone on_done) : definition_(with_user_
                                .lenient = true};
   options.default_headers.add("User-Agent", "meshd health check");
   options.default_headers.add("Accept", "text/plain, text/*, */*");
-  const DialOptions dial{definition_, parts.deadline, &parts.tls, {}, parts.client_certificate, parts.own_namespace};
+  const DialOptions dial{definition_, parts.deadline, &parts.tls, {}, parts.client_certificate, parts.own_namespace, parts.may_probe};
   options.on_request = [url, dial](const net::HttpUrl& next, net::HttpTls& tls) { return url.ok() ? prepare_check_url(next, dial, tls) : Status(url.error()); };
-  if (parts.may_probe)
-    options.on_connected = [this, may_probe = parts.may_probe](const net::Endpoint& peer) { return may_probe(definition_.check_id, peer.address()); };
+  options.on_connected = parts.peer_check();
   if (url.ok() && !definition_.socket_path.empty()) {
     options.to = net::Endpoint(net::UnixPath{definition_.socket_path});
     if (options.host.empty()) options.host = url->host_header();
     options.redirects_max = 0;
-    options.on_connected = parts.peer_check();
     request.target = url->target;
   }
   options.on_head = [this](const net::HttpResponse& head) { head_ = head; };

@@ -26,7 +26,7 @@ struct CheckResult {
 
 class CheckTls;
 
-// Whether a check may send its request to the address that it has reached. Null: yes.
+// Whether a check may connect to this address, or use a connection to it. Null: yes.
 using MayProbe = std::function<Status(const std::string& check_id, const net::Address& target)>;
 
 // Whether a check of this instance may use a Unix socket (agent/proxy/snapshot/socket_guard.h). Null: yes.
@@ -51,7 +51,10 @@ struct RunParts {
 
   // To be called once the run has connected.
   [[nodiscard]] PeerCheck peer_check() const {
-    return [rule = sockets.check_peer, id = check.service_id](const net::Endpoint& peer) { return rule && peer.is_unix() ? rule(id, peer.unix_path()) : Status(); };
+    return [rule = sockets.check_peer, service = check.service_id, probe = may_probe, id = check.check_id](const net::Endpoint& peer) {
+      if (peer.is_unix()) return rule ? rule(service, peer.unix_path()) : Status();
+      return probe ? probe(id, peer.address()) : Status();
+    };
   }
 };
 

@@ -12,8 +12,8 @@ constexpr std::size_t kFrameBytesMax = 16 * 1024;  // unless we allow more
 constexpr std::string_view kPingAck = "\6\1";      // type and flags
 
 DialOptions dial_of(const RunParts& parts) {
-  if (parts.check.h2ping.empty()) return {parts.check, parts.deadline, parts.check.tcp_use_tls ? &parts.tls : nullptr, {}, parts.client_certificate, parts.own_namespace};
-  return {parts.check, parts.deadline, parts.check.h2ping_use_tls.value_or(true) ? &parts.tls : nullptr, {"h2"}, parts.client_certificate, parts.own_namespace};
+  if (parts.check.h2ping.empty()) return {parts.check, parts.deadline, parts.check.tcp_use_tls ? &parts.tls : nullptr, {}, parts.client_certificate, parts.own_namespace, parts.may_probe};
+  return {parts.check, parts.deadline, parts.check.h2ping_use_tls.value_or(true) ? &parts.tls : nullptr, {"h2"}, parts.client_certificate, parts.own_namespace, parts.may_probe};
 }
 
 }  // namespace

@@ -1,9 +1,7 @@
 #include "agent/claims/admission.h"
 
-#include <filesystem>
-
 #include "agent/callers/host_view.h"
-#include "agent/claims/closed_ports.h"
+#include "agent/claims/file_claims.h"
 #include "base/text/integer.h"
 #include "base/text/unit_name.h"
 #include "model/service/service_settings.h"
@@ -14,17 +12,6 @@ namespace {
 ListenerClaim tcp_listener_of(const Claim& claim) {
   const auto ip = net::IpAddress::parse(claim.host);
   return {claim.listener, net::Endpoint(ip.ok() ? *ip : net::IpAddress(), claim.port)};
-}
-
-// Only claims with the same slot can collide.
-std::string claim_slot(const Claim& claim) {
-  return claim.port != 0 ? std::to_string(claim.port) : "/" + claim.host.substr(claim.host.rfind('/') + 1);
-}
-
-std::filesystem::path resolved_socket(const std::filesystem::path& path) {
-  std::error_code failure;
-  const std::filesystem::path resolved = std::filesystem::weakly_canonical(path, failure);
-  return failure ? path.lexically_normal() : resolved;
 }
 
 Error listener_taken(const Claim& claim, std::string_view holder) {
@@ -122,9 +109,7 @@ Result<ClaimRecord> ClaimAdmission::admit_service(const std::vector<model::Check
   for (const model::CheckDefinition& check : checks) add_check(check, claims);
   MESH_TRY_STATUS(check_claims(claims));
   if (!restricted_) return record_;
-  // Repeating a stored alias approves it, if the writer has access to the holder.
-  for (const LocalService* holder : ClosedPorts(view_.local, view_.catalog).winners_over(service_))
-    may_share(*holder);
+  renew_approvals(checks);
   if (old_ == nullptr || old_->in_namespace || old_->instance.process != service_.instance.process)
     MESH_TRY_STATUS(check_process(names));
   MESH_TRY_STATUS(
@@ -136,6 +121,7 @@ Result<ClaimRecord> ClaimAdmission::admit_check(const model::CheckDefinition& ch
   std::vector<Claim> claims;
   add_check(check, claims);
   MESH_TRY_STATUS(check_claims(claims));
+  if (restricted_) renew_approvals({check});
   return record_;
 }
 
@@ -161,34 +147,75 @@ bool ClaimAdmission::may_share(const LocalService& holder) {
   return true;
 }
 
+// Repeating a stored alias or check approves it, if the writer has access to the holder.
+void ClaimAdmission::renew_approvals(const std::vector<model::CheckDefinition>& checks) {
+  const FileClaims files(view_.local, view_.catalog);
+  for (const LocalService* holder : files.winners_over(service_)) may_share(*holder);
+  std::set<std::uint16_t> ports;
+  for (const Claim& claim : application_claims_of(service_))
+    if (claim.kind == Claim::Kind::Application) ports.insert(claim.port);
+  for (const model::CheckDefinition& check : checks)
+    if (const auto claim = claim_of(check)) ports.insert(claim->port);
+  for (const std::uint16_t port : ports)
+    for (const HeldClaim* owner : files.owners_over_check(service_, port)) may_share(*owner->holder);
+}
+
+// An earlier writer's approval must not cover a port that this writer chooses. Approvals of the other
+// services whose ports it already shares remain.
+void ClaimAdmission::withdraw_approval(const LocalService& holder) {
+  std::set<std::string> names(record_.approved.begin(), record_.approved.end());
+  if (names.erase(std::string(model::kAnyService)) != 0)
+    for (const Claim& claim : had_)
+      for (const HeldClaim* rival : table().rivals_of(claim))
+        if (names.size() < kClaimListMax && claim.kind == Claim::Kind::Application &&
+            claims_overlap(claim, rival->claim, *rival->holder, view_.local.node()))
+          names.insert(model::fold_name(rival->holder->instance.name));
+  names.erase(model::fold_name(holder.instance.name));
+  record_.approved.assign(names.begin(), names.end());
+}
+
+const ClaimTable& ClaimAdmission::table() { return table_ ? *table_ : table_.emplace(view_); }
+
+Status ClaimAdmission::check_rival(const Claim& wanted, const HeldClaim& rival) {
+  const auto& [held, holder] = rival;
+  // A registration that replaces a file's service gains no right to listen on its socket.
+  if (held.kind == Claim::Kind::Socket)
+    return listener_taken(wanted, holder->instance.name.empty()
+                                      ? "an application"
+                                      : model::holder_text(writer_, holder->instance.name));
+  if (holder == old_) return {};
+  if (held.kind == Claim::Kind::OwnListeners) {  // the listener's owner decides later
+    const bool connects =
+        wanted.kind == Claim::Kind::Application ||
+        (wanted.kind == Claim::Kind::Check && std::ranges::count(had_, wanted.port, &Claim::port) == 0);
+    if (connects && !may_share(*holder)) withdraw_approval(*holder);
+    return {};
+  }
+  const bool listeners = wanted.kind == Claim::Kind::Listener && held.kind == Claim::Kind::Listener;
+  return listeners ? check_listener(wanted, held, *holder) : check_port(wanted, held, *holder);
+}
+
 Status ClaimAdmission::check_claims(const std::vector<Claim>& claims) {
-  std::multimap<std::string, const Claim*> slots;
-  std::set<net::Address> advertised;
+  std::vector<const Claim*> compared;
+  std::set<std::pair<net::Address, bool>> advertised;
   for (const Claim& claim : claims) {
+    if (claim.last_port != 0) continue;           // a file has given it this range
     if (claim.kind == Claim::Kind::Advertised) {  // there can be thousands
       const auto ip = local_ip_of(claim.host, view_.local.node());
       if (!ip ||
-          !advertised.insert({ip->is_loopback() ? net::IpAddress::loopback() : *ip, claim.port}).second)
+          !advertised.insert({{ip->is_loopback() ? net::IpAddress::loopback() : *ip, claim.port}, claim.udp})
+               .second)
         continue;
     }
     const bool listens = claim.kind == Claim::Kind::Listener;
-    if (listens || restricted_) slots.emplace(claim_slot(claim), &claim);
+    if (listens || restricted_) compared.push_back(&claim);
     if (!listens && restricted_) MESH_TRY_STATUS(check_daemon_port(claim));
     if (!listens || claim.port == 0 || !view_.listening) continue;
     for (const net::Endpoint& own : view_.listening->all)
       if (blocks_listener({.at = own}, tcp_listener_of(claim))) return listener_taken(claim, "meshd itself");
   }
-  if (slots.empty()) return {};
-  for (const LocalService* other : view_.local.claim_holders()) {
-    const LocalService& holder = *other;
-    if (other == old_) continue;
-    for (const Claim& held : claims_of(holder, view_))
-      for (auto [it, end] = slots.equal_range(claim_slot(held)); it != end; ++it) {
-        const Claim& wanted = *it->second;
-        const bool listeners = wanted.kind == Claim::Kind::Listener && held.kind == Claim::Kind::Listener;
-        MESH_TRY_STATUS(listeners ? check_listener(wanted, held, holder) : check_port(wanted, held, holder));
-      }
-  }
+  for (const Claim* wanted : compared)
+    for (const HeldClaim* rival : table().rivals_of(*wanted)) MESH_TRY_STATUS(check_rival(*wanted, *rival));
   return {};
 }
 
@@ -205,9 +232,7 @@ Status ClaimAdmission::check_daemon_port(const Claim& wanted) {
 }
 
 Status ClaimAdmission::check_listener(const Claim& wanted, const Claim& held, const LocalService& holder) {
-  const bool same = wanted.port == 0 ? resolved_socket(wanted.host) == resolved_socket(held.host)
-                                     : wanted.host == held.host;
-  if (!same && wanted.port == 0) return {};
+  const bool same = wanted.port == 0 || wanted.host == held.host;  // the table has compared paths
   // The holder of a listener may change its destination.
   if (holder.source == Source::Api && service_.held_since(wanted.key) < holder.held_since(held.key))
     return {};
@@ -245,8 +270,8 @@ Status ClaimAdmission::check_port(const Claim& wanted, Claim held, const LocalSe
   }
   if (!claims_overlap(wanted, held, holder, node) || may_share(holder)) return {};
   const auto shares_already = [&](const Claim& own) {
-    return own.kind == Claim::Kind::Application && own.port == held.port &&
-           claims_overlap(own, held, holder, node);
+    return own.kind == Claim::Kind::Application && own.port == wanted.port &&
+           (!own.udp || held.kind != Claim::Kind::Range) && claims_overlap(own, held, holder, node);
   };
   if (wanted.kind == Claim::Kind::Check && std::ranges::any_of(had_, shares_already)) return {};
   return model::claim_denied(writer_, wanted.text(), holder.instance.name);

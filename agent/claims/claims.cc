@@ -5,7 +5,6 @@
 #include <array>
 
 #include "agent/checks/target.h"
-#include "agent/claims/closed_ports.h"
 #include "base/clock.h"
 #include "model/service/udp_ports.h"
 #include "net/host/own_address.h"
@@ -53,6 +52,19 @@ bool is_interface_address(const net::IpAddress& ip) {
   return std::ranges::count(assigned, ip, &net::AssignedAddress::ip) != 0;
 }
 
+void add_range_claims(const LocalService& service, std::vector<Claim>& out) {
+  const auto add = [&out](Claim::Kind kind, const std::string& host, const model::PortRanges& ranges) {
+    for (const model::PortRange& range : ranges)
+      out.push_back({.kind = kind, .host = host, .port = range.first, .last_port = range.last});
+  };
+  if (!service.in_namespace) {
+    add(Claim::Kind::Range, {}, service.declared_ranges);
+    add(Claim::Kind::OwnListeners, {}, service.ranges);
+  } else if (!service.instance.address.empty()) {  // every listener in its namespace is its own
+    add(Claim::Kind::Range, model::canonical_host(service.instance.address), service.ranges);
+  }
+}
+
 bool is_kernel_host_name(const std::string& host) {
   std::array<char, 256> name{};
   return gethostname(name.data(), name.size() - 1) == 0 && model::same_name(host, name.data());
@@ -67,10 +79,19 @@ std::string Claim::text() const {
 std::vector<Claim> claims_of(const LocalService& service, const AgentView& view) {
   std::vector<Claim> out;
   add_listener_claims(service, view, out);
+  std::ranges::move(application_claims_of(service), std::back_inserter(out));
+  return out;
+}
+
+std::vector<Claim> application_claims_of(const LocalService& service) {
+  std::vector<Claim> out;
   if (service.draining) return out;
+  if (!service.socket_path.empty()) out.push_back({Claim::Kind::Socket, service.socket_path});
+  add_range_claims(service, out);
   const model::ServiceInstance& row = service.instance;
-  const auto add = [&out](Claim::Kind kind, const std::string& host, std::uint16_t port) {
-    if (port != 0) out.push_back({kind, model::canonical_host(host), port});
+  const auto add = [&out](Claim::Kind kind, const std::string& host, std::uint16_t port, bool udp = false) {
+    if (port != 0)
+      out.push_back({.kind = kind, .host = model::canonical_host(host), .port = port, .udp = udp});
   };
   const auto& target = service.sidecar_target;
   for (const model::ServicePort& port : row.ports) {
@@ -80,16 +101,23 @@ std::vector<Claim> claims_of(const LocalService& service, const AgentView& view)
     add(Claim::Kind::Application, target->address, dialled);
     if (target->address.empty()) add(Claim::Kind::Application, row.address, dialled);  // the fallback
   }
-  for (const model::UdpPort& port : model::udp_ports_of(row)) {  // a claim covers both protocols
-    if (!service.in_namespace || !row.address.empty()) add(Claim::Kind::Application, row.address, port.port);
-    if (target && !service.in_namespace) add(Claim::Kind::Application, target->address, port.port);
+  for (const model::UdpPort& port : model::udp_ports_of(row)) {
+    if (!service.in_namespace || !row.address.empty())
+      add(Claim::Kind::Application, row.address, port.port, true);
+    if (target && !service.in_namespace) add(Claim::Kind::Application, target->address, port.port, true);
   }
   for (const auto& [tag, at] : row.tagged_addresses)
-    add(Claim::Kind::Advertised, at.address, at.port != 0 ? at.port : row.port);
+    add(Claim::Kind::Advertised, at.address, at.port != 0 ? at.port : row.port, model::is_udp_tag(tag));
   if (service.lists_sidecar())
     add(service.in_allocation() ? Claim::Kind::Application : Claim::Kind::Advertised,
         service.sidecar->address, service.sidecar->port);
   return out;
+}
+
+std::optional<Claim> socket_claim_of(const model::CheckDefinition& check) {
+  if (!check.socket_path.empty()) return Claim{Claim::Kind::Socket, check.socket_path};
+  if (check.listener.starts_with('/')) return Claim{Claim::Kind::Socket, check.listener};
+  return std::nullopt;
 }
 
 std::optional<Claim> claim_of(const model::CheckDefinition& check) {
@@ -105,7 +133,10 @@ std::optional<Claim> claim_of(const model::CheckDefinition& check) {
   for (const std::string& text :
        {check.tcp, check.udp, check.h2ping, check.grpc.substr(0, check.grpc.find('/'))})
     if (const auto at = parse_host_port(text); at.ok())
-      return Claim{Claim::Kind::Check, model::canonical_host(at->host), at->port};
+      return Claim{.kind = Claim::Kind::Check,
+                   .host = model::canonical_host(at->host),
+                   .port = at->port,
+                   .udp = check.tcp.empty() && text == check.udp};
   return std::nullopt;
 }
 
@@ -127,8 +158,11 @@ std::optional<net::IpAddress> local_ip_of(const std::string& host, const model::
 
 bool claims_overlap(const Claim& wanted, const Claim& held, const LocalService& holder,
                     const model::Node& node) {
-  if (held.kind != Claim::Kind::Listener && held.kind != Claim::Kind::Application) return false;
+  if (held.kind != Claim::Kind::Listener && held.kind != Claim::Kind::Application &&
+      held.kind != Claim::Kind::Range)
+    return false;
   if (holder.in_namespace && wanted.host == held.host) return true;
+  if (holder.in_namespace && held.kind == Claim::Kind::Range) return false;
   const auto a = local_ip_of(wanted.host, node);
   const auto b = a ? local_ip_of(held.host, node) : std::nullopt;
   if (!a || !b) return false;
@@ -151,58 +185,6 @@ bool reaches_daemon(const Claim& claim, const AgentView& view) {
            return claims_overlap(claim, {Claim::Kind::Listener, own.address().ip.to_string(), claim.port},
                                  LocalService(), view.local.node());
          });
-}
-
-Status check_probe_target(const AgentView& view, std::string_view check_id, const net::Address& target) {
-  const LocalCheck* check = view.local.checks().find(check_id);
-  if (check == nullptr || check->source != Source::Api) return {};
-  const LocalService* own = view.local.services().find(check->row.service_id);
-  if (own == nullptr) own = view.local.sidecar_parent(check->row.service_id);
-  if (own == nullptr || !own->claims.restricted_checks) return {};
-  const model::Node& node = view.local.node();
-  const Claim reached{Claim::Kind::Check, target.ip.to_string(), target.port};
-  const auto declared = claim_of(check->definition);
-  if (declared && declared->port == target.port &&
-      (declared->host == reached.host || local_ip_of(declared->host, node) == net::IpAddress()))
-    return {};  // checked at registration
-  const bool on_host = local_ip_of(reached.host, node).has_value();
-  const auto holds = [&](const LocalService& service) {
-    if (!on_host && (!service.in_namespace || service.instance.address != reached.host)) return false;
-    return std::ranges::any_of(claims_of(service, view), [&](const Claim& held) {
-      return held.port == target.port && claims_overlap(reached, held, service, node);
-    });
-  };
-  if (holds(*own)) return {};
-  if (reaches_daemon(reached, view))
-    return error(Code::Denied, "{} belongs to meshd; check a port of this service", reached.text());
-  for (const auto& [id, other] : view.local.services())
-    if (!model::same_name(other.instance.name, own->instance.name) && holds(other) &&
-        std::ranges::count(own->claims.approved, model::fold_name(other.instance.name)) == 0)
-      return error(Code::Denied, "{} belongs to another service; check a port of this service",
-                   reached.text());
-  return {};
-}
-
-std::vector<SharedClaim> unapproved_claims(const AgentView& view) {
-  std::vector<SharedClaim> out;
-  std::map<std::uint16_t, std::pair<const LocalService*, Claim>> ports;
-  std::map<Bytes, const LocalService*> rules;
-  for (const auto& [id, service] : view.local.services()) {
-    if (const model::ProcessMatch& rule = service.instance.process; rule != model::ProcessMatch{}) {
-      const LocalService& first = *rules.emplace(encode(rule), &service).first->second;
-      if (!share_deliberately(first, service)) out.push_back({id, "its process rule", first.instance.id});
-    }
-    for (const Claim& claim : claims_of(service, view)) {
-      if (claim.kind == Claim::Kind::Advertised || !local_ip_of(claim.host, view.local.node())) continue;
-      const auto& [first, held] = ports.try_emplace(claim.port, &service, claim).first->second;
-      if (claim.kind == Claim::Kind::Listener && held.kind == claim.kind) continue;  // see settle_listeners()
-      if (share_deliberately(*first, service) || !claims_overlap(claim, held, *first, view.local.node()))
-        continue;
-      out.push_back({id, claim.text(), first->instance.id});
-      break;
-    }
-  }
-  return out;
 }
 
 }  // namespace mesh::agent

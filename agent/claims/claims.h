@@ -9,26 +9,34 @@ namespace mesh::agent {
 
 struct Claim {
   enum class Kind : std::uint8_t {
-    Listener,     // the agent listens there
-    Application,  // the application listens there
-    Advertised,   // clients are sent there; holds nothing
-    Check,        // the agent probes it; holds nothing
+    Listener,      // the agent listens there
+    Application,   // the application listens there
+    Socket,        // the application listens on this Unix socket
+    Range,         // the application may listen on any of these TCP ports, so they are reserved
+    OwnListeners,  // holds only those of these TCP ports on which its processes listen
+    Advertised,    // clients are sent there; holds nothing
+    Check,         // the agent probes it; holds nothing
   };
 
   Kind kind = Kind::Application;
   std::string host;        // canonical, or a socket path; empty: any address of this host
   std::uint16_t port = 0;  // 0 for a socket
   ListenerKind listener = ListenerKind::Upstream;
-  std::string key{};    // of a listener, for LocalService::held_since()
-  std::string route{};  // of an upstream
+  std::string key{};            // of a listener, for LocalService::held_since()
+  std::string route{};          // of an upstream
+  std::uint16_t last_port = 0;  // of Range and OwnListeners
+  bool udp = false;
 
   [[nodiscard]] std::string text() const;
   // NOLINTNEXTLINE(modernize-use-nullptr): it mistakes the generated comparison with 0
   friend auto operator<=>(const Claim&, const Claim&) = default;
 };
 
+// Everything except the agent's listeners, which depend on the catalog.
+[[nodiscard]] std::vector<Claim> application_claims_of(const LocalService& service);
 [[nodiscard]] std::vector<Claim> claims_of(const LocalService& service, const AgentView& view);
 [[nodiscard]] std::optional<Claim> claim_of(const model::CheckDefinition& check);
+[[nodiscard]] std::optional<Claim> socket_claim_of(const model::CheckDefinition& check);
 // Those that the catalog publishes.
 [[nodiscard]] model::AddressClaims address_claims_of(const std::vector<Claim>& claims);
 
@@ -40,17 +48,5 @@ struct Claim {
 
 // Whether it leads to a listener of the daemon itself.
 [[nodiscard]] bool reaches_daemon(const Claim& claim, const AgentView& view);
-
-// Denied if a redirect or DNS has led a restricted writer's check to a port of another service.
-[[nodiscard]] Status check_probe_target(const AgentView& view, std::string_view check_id,
-                                        const net::Address& target);
-
-struct SharedClaim {
-  std::string id;
-  std::string what;
-  std::string holder_id;
-};
-// Ports and process rules that two services have, although no writer with access to both has chosen that.
-[[nodiscard]] std::vector<SharedClaim> unapproved_claims(const AgentView& view);
 
 }  // namespace mesh::agent

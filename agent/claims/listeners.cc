@@ -69,6 +69,10 @@ std::vector<proxy::ServiceBind> settle_listeners(std::vector<DeclaredListener> d
   for (const net::Endpoint& at : daemon) open.add({.at = at}, nullptr);
   std::vector<proxy::ServiceBind> binds;
   for (const auto& [precedence, bind] : ordered) {
+    if (!bind->conflict.empty()) {
+      binds.push_back(*bind);
+      continue;
+    }
     const ListenerClaim claim = listener_claim_of(*bind);
     if (const OpenListeners::Entry* entry = open.holder_of(claim)) {
       const auto& [held, other] = *entry;

@@ -23,7 +23,8 @@ struct DeclaredListener {
   WallTime since{};
 };
 
-// All binds in order of precedence, with `conflict` set on those that stay closed.
+// All binds in order of precedence, with `conflict` set on those that stay closed. A bind that already
+// has a conflict blocks no other.
 [[nodiscard]] std::vector<proxy::ServiceBind> settle_listeners(std::vector<DeclaredListener> declared,
                                                                const std::vector<net::Endpoint>& daemon);
 

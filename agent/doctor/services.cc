@@ -6,8 +6,7 @@
 #include <set>
 
 #include "agent/capture/address_claims.h"
-#include "agent/claims/claims.h"
-#include "agent/claims/closed_ports.h"
+#include "agent/claims/file_claims.h"
 #include "agent/containers/state.h"
 #include "agent/proxy/explain.h"
 #include "model/catalog/address_index.h"
@@ -135,13 +134,17 @@ Findings claim_findings(const AgentView& view, const proxy::ProxySnapshot& snaps
     if (!bind.conflict.empty() && bind.instance.empty())  // the check "ports" reports direct ports
       out.push_back((bind.shared ? warning : fault)({"services", bind.owner}, bind.conflict,
                                                     "give one of the listeners another address"));
-  const ClosedPorts closed(view.local, view.catalog);
-  for (const auto& [id, service] : view.local.services())
-    if (const auto winners = closed.winners_over(service); !winners.empty())
-      out.push_back(fault({"services", id},
-                          fmt::format("receives no calls: it names a port of {}, which has exposure: mesh",
-                                      winners.front()->instance.id),
+  const FileClaims files(view.local, view.catalog);
+  for (const auto& [id, service] : view.local.services()) {
+    std::string why;
+    if (const auto winners = files.winners_over(service); !winners.empty())
+      why = fmt::format("it names a port of {}, which has exposure: mesh", winners.front()->instance.id);
+    else if (const std::string owner = files.listening_owner(service); !owner.empty())
+      why = fmt::format("the listener on its port belongs to {}", owner);
+    if (!why.empty())
+      out.push_back(fault({"services", id}, "receives no calls: " + why,
                           "deregister it, or register it again with service:write on both services"));
+  }
   for (const SharedClaim& claim : unapproved_claims(view))
     out.push_back(
         warning({"services", claim.id}, fmt::format("shares {} with {}", claim.what, claim.holder_id),

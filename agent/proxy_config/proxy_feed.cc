@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "agent/claims/closed_ports.h"
+#include "agent/claims/file_claims.h"
 #include "agent/claims/listeners.h"
 #include "agent/proxy_config/dev_listeners.h"
 #include "agent/proxy_config/site_feed.h"
@@ -97,7 +97,7 @@ proxy::ClientIpSetting client_ip_setting(const LocalService& service, const mode
           .at_any_address = !service.in_namespace && row.address.empty() && service.instance.address.empty()};
 }
 
-LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& input, const ClosedPorts& closed) {
+LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& input, const FileClaims& claimed) {
   const model::ServiceInstance row = service.dialled();
   LocalInstance instance{.id = row.id, .service = model::fold_name(row.name), .dial = {}, .main_port = {}, .timeouts = row.timeouts, .proxy_protocol = row.proxy_protocol};
   if (!row.ports.empty()) instance.main_port = row.ports.front().name;
@@ -112,6 +112,7 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   instance.has_filters = instance.requires_http || (defaults != nullptr && defaults->openapi);
   instance.limits = model::inbound_limits(input.catalog, row.name, service.sidecar ? service.sidecar->proxy->config : model::SidecarConfig{});
   if (!service.link && !service.container && service.socket_path.empty()) instance.external = external_host(row, input);
+  instance.yields_to = claimed.owners_over(service);
   instance.is_told_caller = row.http->client_cert_header;
   if (preserves_client_ip(service, input.catalog).value_or(false)) instance.client_ip = client_ip_setting(service, row, input.local.node());
   std::vector<net::IpAddress> ips = addresses_of(row.address, input.names.get());
@@ -122,7 +123,7 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   if (service.is_nomad_job())
     for (net::IpAddress& ip : ips) ip = nomad_job_ip(ip, input.local.node());
   if (service.claims.remote_only) std::erase_if(ips, net::is_assigned);
-  if ((ips.empty() && service.socket_path.empty()) || !closed.winners_over(service).empty()) return instance;
+  if ((ips.empty() && service.socket_path.empty()) || claimed.displaces(service)) return instance;
   if (service.direct && !ips.empty()) instance.exposed = exposed_paths_of(*service.direct, ips.front());
   const model::Protocol by_default = model::default_protocol(input.catalog, row.name);
   for (const model::ServicePort& port : row.ports) {
@@ -444,14 +445,16 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
   identities_ = input.identities;
   proxy::LocalInstances instances;
   std::vector<DeclaredListener> binds;
-  const auto declare = [&binds](const LocalService& service, const std::string& key, std::optional<ServiceBind> bind, bool in_settings) {
+  const FileClaims claimed(input.local, input.catalog);
+  const auto declare = [&binds, &claimed](const LocalService& service, const std::string& key, std::optional<ServiceBind> bind, bool in_settings) {
     if (!bind) return;
     bind->from_api = service.source == Source::Api && !bind->is_public();
-    binds.push_back({std::move(*bind), in_settings || (service.source == Source::File && !service.container), service.held_since(key)});
+    const bool from_file = in_settings || (service.source == Source::File && !service.container);
+    if (!from_file) bind->conflict = claimed.conflict_of_bind(bind->at);
+    binds.push_back({std::move(*bind), from_file, service.held_since(key)});
   };
-  const ClosedPorts closed(input.local, input.catalog);
   for (const auto& [id, service] : input.local.services()) {
-    instances.emplace(id, instance_of(service, input, closed));
+    instances.emplace(id, instance_of(service, input, claimed));
     if (service.link) apply_link(service, input, instances.at(id));
     if (service.direct) declare(service, service.direct_key(), direct_bind_of(service, input), service.has_file_direct_port());
     if (service.in_namespace) continue;  // meshd-netns opens its listeners
@@ -470,6 +473,7 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
   assign(next.instances, std::move(instances));
   auto settled = settle_listeners(std::move(binds), input.listening != nullptr ? input.listening->all : std::vector<net::Endpoint>());
   if (input.dev != nullptr) input.dev->confine(settled);
+  assign(next.application_sockets, claimed.application_sockets());
   assign(next.binds, std::move(settled));
 }
 

@@ -21,6 +21,7 @@ struct FoundAddresses {
   model::PortRanges ranges{};  // the service's, less the ports of other applications; reported for capture
   std::set<std::uint16_t> range_listeners{};  // the ports in them on which its processes keep listening
   std::set<net::Address> foreign_udp{};       // like `foreign`
+  std::string displaced_by{};  // a service to which it yields, and which listens on one of its ports
 
   friend bool operator==(const FoundAddresses&, const FoundAddresses&) = default;
 };

@@ -101,6 +101,8 @@ Status LocalState::configure_settings(const std::vector<model::ServiceDefinition
     reservation.instance = model::instance_of(model::declared_service(entry), node_.id);
     reservation.source = Source::File;
     reservation.library_mode = entry.library_mode;
+    reservation.ranges = model::port_ranges_of(entry);
+    reservation.declared_ranges = model::declared_ranges_of(entry);
   }
   for (const model::ServiceDefinition& service : services)
     if (service.netns.empty()) next->by_id.emplace(service.id.empty() ? service.name : service.id, service);

@@ -134,6 +134,7 @@ Status LocalState::put_definition(const model::ServiceDefinition& definition, co
   added.ignored_fields = options.ignored_fields;
   added.library_mode = definition.library_mode;
   added.ranges = model::port_ranges_of(definition);
+  added.declared_ranges = model::declared_ranges_of(definition);
   added.preserve_client_ip = definition.preserve_client_ip;
   if (options.source == Source::File && !options.container) added.socket_path = model::socket_path_of(definition);
   added.sidecar_target = options.sidecar_target;

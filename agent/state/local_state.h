@@ -96,6 +96,7 @@ struct LocalService {
   std::optional<bool> preserve_client_ip{};  // as in its definition
   std::string socket_path{};  // at which this agent connects to the main port, unless it is empty
   model::PortRanges ranges{};  // from port_ranges and all_listeners
+  model::PortRanges declared_ranges{};  // from port_ranges alone
   std::shared_ptr<const AppliedSettings> settings{};  // null: it has none
 
   // Without a file's settings, its checks and its sidecar.

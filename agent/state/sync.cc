@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "agent/claims/closed_ports.h"
+#include "agent/claims/file_claims.h"
 #include "base/mutant.h"
 #include "model/acl/address_claims.h"
 #include "model/catalog/address_index.h"
@@ -85,13 +85,13 @@ class Differ {
   }
 
   void compare_services() {
-    const ClosedPorts closed(local_, catalog_);
+    const FileClaims files(local_, catalog_);
     for (const auto& [id, service] : local_.services()) {
       if (full()) return;
       if (service.draining) continue;
       const model::ServiceInstance* present = catalog_.instance(local_.node().id, id);
       model::ServiceInstance wanted = wanted_instance(service.instance, service.revision > synced_ ? nullptr : present);
-      if (!closed.winners_over(service).empty()) {  // or capture could send the winner's callers to it
+      if (files.displaces(service)) {  // or capture could send the winner's callers to it
         wanted.port = 0;
         wanted.ports.clear();
         std::erase_if(wanted.tagged_addresses, [](const auto& tag) { return model::is_udp_tag(tag.first); });
@@ -186,7 +186,7 @@ class Differ {
 // Most versions come by a heartbeat, or by a change of another node.
 bool has_same_rows(const model::Catalog& before, const model::Catalog& now, const model::NodeId& node) {
   if (now.index() <= before.index()) return now.hash() == before.hash();
-  if (now.acl_mode() != before.acl_mode()) return false;  // see ClosedPorts
+  if (now.acl_mode() != before.acl_mode()) return false;  // see FileClaims
   return now.node_index(node) == before.node_index(node) && now.node_checks_index(node) == before.node_checks_index(node);
 }
 

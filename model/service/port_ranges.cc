@@ -42,11 +42,15 @@ void remove_port(PortRanges& ranges, std::uint16_t port) {
   if (port != whole.first) ranges.insert(at, {whole.first, static_cast<std::uint16_t>(port - 1)});
 }
 
-PortRanges port_ranges_of(const ServiceDefinition& definition) {
-  PortRanges ranges(definition.all_listeners ? 1 : 0);
+PortRanges declared_ranges_of(const ServiceDefinition& definition) {
+  PortRanges ranges;
   for (const std::string& text : definition.port_ranges)
     if (const auto range = PortRange::parse(text)) ranges.push_back(*range);
   return merged(std::move(ranges));
+}
+
+PortRanges port_ranges_of(const ServiceDefinition& definition) {
+  return definition.all_listeners ? PortRanges(1) : declared_ranges_of(definition);
 }
 
 void port_range_faults(const ServiceDefinition& definition, Faults& faults) {

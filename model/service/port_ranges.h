@@ -33,6 +33,8 @@ using PortRanges = std::vector<PortRange>;
 [[nodiscard]] bool in_ranges(const PortRanges& ranges, std::uint16_t port);
 void remove_port(PortRanges& ranges, std::uint16_t port);
 
+// Those of port_ranges alone, merged.
+[[nodiscard]] PortRanges declared_ranges_of(const ServiceDefinition& definition);
 // Merged. With all_listeners, every port.
 [[nodiscard]] PortRanges port_ranges_of(const ServiceDefinition& definition);
 void port_range_faults(const ServiceDefinition& definition, Faults& faults);

@@ -30,8 +30,8 @@ std::vector<NegotiatedCall::Target> captured_targets(const ProxySnapshot& snapsh
 // Whether the socket that would accept a connection to `at` is the instance's, and not bound to loopback.
 bool is_own_listener(const ProxySnapshot& snapshot, const CgroupNow& cgroups, const LocalInstance& instance,
                      const net::Address& at) {
-  const auto socket = local_listener_at(at);
-  if (!socket || (at.ip.is_loopback() && !socket->wildcard)) return false;
+  const auto socket = find_local_listener(at);
+  if (!socket.ok() || (at.ip.is_loopback() && !socket->wildcard)) return false;
   const auto owner = snapshot.processes->match({.uid = socket->uid, .cgroup = socket->cgroup_id}, cgroups);
   // The kernel also names a wildcard listener for an address of another host.
   return owner.service != nullptr && *owner.service == instance.service && owner.rival == nullptr &&
@@ -39,12 +39,14 @@ bool is_own_listener(const ProxySnapshot& snapshot, const CgroupNow& cgroups, co
 }
 
 // One process can listen for several instances, each with its own intentions and protocol.
+// An instance that yields to this one takes no port from it.
 bool is_declared_by_another(const ProxySnapshot& snapshot, const LocalInstance& instance,
                             std::uint16_t port) {
   for (const auto& [id, other] : *snapshot.instances)
     for (const auto& [name, at] : other.dial)
       if (&other != &instance && !at.is_unix() && at.address().port == port &&
-          is_host_address(at.address().ip))
+          is_host_address(at.address().ip) &&
+          std::ranges::count(other.yields_to, instance.service, &RangeOwner::service) == 0)
         return true;
   return false;
 }

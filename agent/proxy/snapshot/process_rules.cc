@@ -62,6 +62,16 @@ ProcessRules::Match ProcessRules::match(const CallerFacts& facts, const CgroupNo
   return best.match;
 }
 
+bool ProcessRules::may_match(const std::string& service, const CallerFacts& facts, const CgroupNow& now) const {
+  return std::ranges::any_of(rules_, [&](const ProcessRule& rule) {
+    if (rule.service != service || (rule.uid && facts.uid && rule.uid != facts.uid)) return false;
+    if (rule.folder.empty()) return rule.uid.has_value();
+    if (!facts.cgroup) return false;
+    return std::ranges::binary_search(rule.cgroups, *facts.cgroup) ||
+           (!seen_.contains(*facts.cgroup) && now.is_below(*facts.cgroup, rule.folder) != Below::No);
+  });
+}
+
 void ProcessRules::consider_young(const CallerFacts& facts, const CgroupNow& now, Best& best) const {
   for (const std::uint32_t i : with_folder_) {
     const ProcessRule& rule = rules_[i];

@@ -93,6 +93,8 @@ class ProcessRules {
     const std::string* unsure = nullptr;
   };
   [[nodiscard]] Match match(const CallerFacts& facts, const CgroupNow& now) const;  // borrowed from this object
+  // Whether a rule of the service matches or may match, even if another service has a narrower one.
+  [[nodiscard]] bool may_match(const std::string& service, const CallerFacts& facts, const CgroupNow& now) const;
   // Why a caller that no rule matches is no service, where a rule comes near; empty: none does. For people.
   [[nodiscard]] std::string near_miss(const CallerFacts& facts, const CgroupNow& now) const;
   [[nodiscard]] bool guards(const std::string& service) const { return guarded_.contains(service); }

@@ -25,6 +25,7 @@
 #include <vector>
 
 #include "agent/proxy/snapshot/process_rules.h"
+#include "agent/proxy/snapshot/range_owner.h"
 #include "agent/proxy/snapshot/registered_address.h"
 #include "agent/proxy/snapshot/remote_site.h"
 #include "agent/proxy/snapshot/request_limits.h"
@@ -214,6 +215,7 @@ struct LocalInstance {
   net::IpAddress ranges_ip{};  // where its listeners in them are looked for first
   bool in_namespace = false;   // with ranges: every listener at ranges_ip is its own
   std::map<std::string, net::Address, std::less<>> udp{};  // as `dial`, by model::udp_port_name()
+  RangeOwners yields_to{};  // their listeners are never its application
 
   friend bool operator==(const LocalInstance&, const LocalInstance&) = default;
 };
@@ -359,6 +361,8 @@ struct ProxySnapshot : SourcedParts {
   std::shared_ptr<const ConnectTimeoutTable> connect_timeouts;
   std::shared_ptr<const LocalInstances> instances;
   std::shared_ptr<const std::vector<ServiceBind>> binds;
+  // The paths of the Unix sockets that files name. No bind from the API opens there.
+  std::shared_ptr<const std::vector<std::string>> application_sockets = std::make_shared<const std::vector<std::string>>();
   std::shared_ptr<const model::IntentionRules> rules;
   std::shared_ptr<const NodeNames> node_names;
   std::shared_ptr<const CallerDirectory> callers;  // null unless an instance has client_ip

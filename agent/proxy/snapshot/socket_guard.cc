@@ -34,8 +34,8 @@ Status SocketGuard::check(const ProxySnapshot* snapshot, std::string_view instan
   const auto is_bound = [&bound](const net::Endpoint* at) {
     return at != nullptr && at->is_unix() && at->unix_path() == bound;
   };
-  if (std::ranges::any_of(*snapshot->binds, [&](const ServiceBind& bind) { return is_bound(&bind.at); }))
-    return belongs_to("meshd");
+  const auto is_agents = [&](const ServiceBind& bind) { return is_bound(&bind.at) && bind.conflict.empty(); };
+  if (std::ranges::any_of(*snapshot->binds, is_agents)) return belongs_to("meshd");
   const LocalInstance* own = find_instance(*snapshot, instance);
   if (own == nullptr || is_bound(find_dial(*own, {}))) return {};
   // The definitions may spell one socket differently. A service whose path is not a link has the better

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/proxy/transport/listener_guard.h"
 #include "agent/proxy/transport/transport_context.h"
 #include "net/host/own_address.h"
 #include "net/loop/loop.h"
@@ -15,7 +16,7 @@ Duration usual_dial_time(const ProxyLimits& limits, const LocalInstance& instanc
 
 ProgramDial::ProgramDial(TransportContext& worker, const LocalInstance& instance, const net::Endpoint& where, MonoTime deadline, OnDone on_done,
                          const ClientIp& client)
-    : worker_(worker), on_done_(std::move(on_done)), setting_(instance.client_ip), client_(client), tls_(instance.tls) {
+    : worker_(worker), on_done_(std::move(on_done)), setting_(instance.client_ip), client_(client), yields_to_(instance.yields_to), tls_(instance.tls) {
   if (tls_) tls_instance_ = instance.id;
   const bool usual = deadline == kNever || instance.limits.connect_timeout != Duration{};
   deadline_ = usual ? worker.loop().now() + usual_dial_time(worker.limits(), instance, where) : deadline;
@@ -51,14 +52,25 @@ void ProgramDial::dial_socket(const std::string& instance, const net::Endpoint& 
   attempts_.push_back(std::make_unique<net::StreamConnect>(worker_.loop(), where, net::ConnectOptions{.deadline = deadline_}, std::move(on_connected)));
 }
 
+Status ProgramDial::check_owner(const net::Address& to) const {
+  return yields_to_.empty() ? Status() : check_listener_owner(yields_to_, *worker_.snapshot()->processes, to);
+}
+
 void ProgramDial::try_next() {
   const net::Endpoint to = std::move(left_.back());
   left_.pop_back();
   ++under_way_;
+  if (const Status allowed = check_owner(to.address()); !allowed.ok()) {
+    refusals_.push_back(std::make_unique<net::Timer>(worker_.loop(), [this, why = allowed.error()] { connected(why); }));
+    return refusals_.back()->start_after({});
+  }
   net::ConnectOptions options{.deadline = deadline_};
   if (setting_) options.shown = shown_addresses(*setting_, to.address().ip, client_);
-  attempts_.push_back(std::make_unique<net::StreamConnect>(worker_.loop(), to, options,
-                                                           [this](Result<std::unique_ptr<net::Stream>> result) { connected(std::move(result)); }));
+  auto on_connected = [this, at = to.address()](Result<std::unique_ptr<net::Stream>> result) {
+    if (const Status allowed = result.ok() ? check_owner(at) : Status(); !allowed.ok()) result = allowed.error();
+    connected(std::move(result));
+  };
+  attempts_.push_back(std::make_unique<net::StreamConnect>(worker_.loop(), to, options, std::move(on_connected)));
   if (!left_.empty()) next_->start_after(kNextAddressAfter);
   else if (next_) next_->stop();  // still running if the previous attempt failed early
 }
@@ -69,6 +81,7 @@ void ProgramDial::connected(Result<std::unique_ptr<net::Stream>> result) {
   if (!result.ok() && under_way_ != 0) return;
   if (next_) next_->stop();
   attempts_.clear();
+  refusals_.clear();
   if (!result.ok() && ipv6_port_ && result.error().code == Code::Unavailable) {
     ipv4_failure_ = std::move(result).error();
     left_.emplace_back(net::ipv6_loopback(), *std::exchange(ipv6_port_, std::nullopt));

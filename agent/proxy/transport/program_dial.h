@@ -4,6 +4,7 @@
 //
 // If 127.0.0.1 refuses the connection, ::1 is tried, provided that ProcessRules accepts the listener there.
 // A connection to a Unix socket is used only if the worker's SocketGuard accepts its peer.
+// A listener of a service to which the instance yields counts as a refusal (listener_guard.h).
 //
 // With preserve_client_ip the application sees `client` (shown_addresses.h), and an IPv6 client prefers its IPv6 listener.
 //
@@ -46,6 +47,7 @@ class ProgramDial {
  private:
   void dial_socket(const std::string& instance, const net::Endpoint& where);
   void try_next();
+  [[nodiscard]] Status check_owner(const net::Address& to) const;
   void connected(Result<std::unique_ptr<net::Stream>> result);
   void record_handshake(const Error* why) const;  // null: it succeeded
   void finish(Result<std::unique_ptr<net::ByteStream>> result);
@@ -61,6 +63,8 @@ class ProgramDial {
   std::optional<Error> ipv4_failure_;
   std::optional<ClientIpSetting> setting_;
   ClientIp client_;
+  RangeOwners yields_to_;
+  std::vector<std::unique_ptr<net::Timer>> refusals_;  // attempts that check_owner() has stopped
   std::optional<OutsideServer> tls_;
   std::string tls_instance_;  // its ID, if tls_ is set
   std::unique_ptr<net::TlsHandshake> handshake_;

@@ -58,19 +58,18 @@ std::optional<net::ShownAddresses> shown_addresses(const ClientIpSetting& settin
   return shown;
 }
 
-std::optional<net::SocketFacts> local_listener_at(const net::Address& where) {
+Result<net::SocketFacts> find_local_listener(const net::Address& where) {
   thread_local Result<net::SocketOwner> kernel = net::SocketOwner::open();
   if (!kernel.ok()) kernel = net::SocketOwner::open();
-  if (!kernel.ok()) return std::nullopt;
-  const auto socket = kernel->listener_at(where);
-  return socket.ok() ? std::optional(*socket) : std::nullopt;
+  if (!kernel.ok()) return kernel.error();
+  return kernel->listener_at(where);
 }
 
 bool has_ipv6_twin(std::uint16_t port) {
-  const auto ipv6 = local_listener_at({net::ipv6_loopback(), port});
-  if (!ipv6) return false;
-  const auto ipv4 = local_listener_at({net::IpAddress::loopback(), port});
-  return ipv4 && ipv4->inode != ipv6->inode && ipv4->uid && ipv4->uid == ipv6->uid &&
+  const auto ipv6 = find_local_listener({net::ipv6_loopback(), port});
+  if (!ipv6.ok()) return false;
+  const auto ipv4 = find_local_listener({net::IpAddress::loopback(), port});
+  return ipv4.ok() && ipv4->inode != ipv6->inode && ipv4->uid && ipv4->uid == ipv6->uid &&
          ipv4->cgroup_id == ipv6->cgroup_id;
 }
 

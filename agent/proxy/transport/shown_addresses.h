@@ -34,8 +34,8 @@ struct ClientIp {
                                                                  const net::IpAddress& to,
                                                                  const ClientIp& client);
 
-// The socket that would accept a connection to this address of the host.
-[[nodiscard]] std::optional<net::SocketFacts> local_listener_at(const net::Address& where);
+// The socket that would accept a connection to this address of the host. NotFound: there is none.
+[[nodiscard]] Result<net::SocketFacts> find_local_listener(const net::Address& where);
 // Whether the user who listens on 127.0.0.1 has a separate listener for IPv6, to which ::1 leads.
 [[nodiscard]] bool has_ipv6_twin(std::uint16_t port);
 

@@ -3,7 +3,7 @@
 #include "agent/callers/rule_finder.h"
 #include "agent/capture/exposure.h"
 #include "agent/capture/registered_feed.h"
-#include "agent/claims/closed_ports.h"
+#include "agent/claims/file_claims.h"
 #include "agent/proxy/balancing/sessions.h"
 #include "agent/proxy/listeners/negotiated.h"
 #include "model/catalog/tables.h"
@@ -165,7 +165,7 @@ TEST_CASE("exposure_scope spares a UDP port where only another application is bo
   EXPECT(parse_registered(to_text(written)).value().guards == written.guards);
 }
 
-TEST_CASE("a registration gets no calls on a closed service's UDP port or on a listener in its ranges") {
+TEST_CASE("a registration gets no calls on a closed service's UDP port") {
   model::Catalog catalog;
   model::Cluster cluster;
   cluster.acl_mode = model::AclMode::Deny;
@@ -174,13 +174,11 @@ TEST_CASE("a registration gets no calls on a closed service's UDP port or on a l
   model::ServiceDefinition closed = ftp();
   closed.udp_ports = {{.port = 53}};
   REQUIRE(local.add_service(closed, {.source = Source::File}).ok());
-  local.set_found_addresses({{"ftp", {.range_listeners = {30001}}}});
   const auto loses = [&](const model::ServiceDefinition& alias) {
     REQUIRE(local.add_service(alias, {.source = Source::Api}).ok());
-    return !ClosedPorts(local, catalog).winners_over(*local.services().find(alias.name)).empty();
+    return !FileClaims(local, catalog).winners_over(*local.services().find(alias.name)).empty();
   };
   EXPECT(loses({.name = "udp", .udp_ports = {{.port = 53}}}));
-  EXPECT(loses({.name = "range", .port = 30001}));
   EXPECT(!loses({.name = "other", .port = 53, .udp_ports = {{.port = 21}}}));
 }
 

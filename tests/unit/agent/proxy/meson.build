@@ -7,7 +7,7 @@ unit_proxy = executable('unit_proxy',
   'http/cache_control_test.cc', 'login/flow_test.cc', 'login/token_ledger_test.cc',
   'limits/client_rates_test.cc', 'limits/ingress_client_test.cc', 'transport/proxy_header_test.cc',
   'http/forwarded_test.cc', 'http/grpc_status_test.cc', 'tcp/going_away_test.cc', 'http/request_terms_test.cc', 'auth/admission_test.cc', 'auth/client_ip_test.cc', 'balancing/selector_test.cc',
-  'balancing/service_loader_test.cc', 'snapshot/remote_site_test.cc', 'snapshot/local_references_test.cc', 'explain_agreement_test.cc', 'http/filter_trailers_test.cc', 'http/filter_waits_test.cc', 'http/contract_filter_test.cc', 'http/route_filters_test.cc', 'limits/inbound_limits_test.cc', 'listeners/direct_test.cc',
+  'balancing/service_loader_test.cc', 'snapshot/remote_site_test.cc', 'snapshot/local_references_test.cc', 'explain_agreement_test.cc', 'http/filter_trailers_test.cc', 'http/filter_waits_test.cc', 'http/contract_filter_test.cc', 'http/route_filters_test.cc', 'limits/inbound_limits_test.cc', 'listeners/direct_test.cc', 'transport/listener_guard_test.cc',
   'udp/udp_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [agent_proxy, mbedtls, nettle, dependency('hogweed'), unit_test_dep])
 test('unit_proxy', unit_proxy, timeout: 120)
