@@ -57,7 +57,7 @@ void FederationPart::reconcile() {
       (on_control_ || config_.peering_gateway) && config_.ports.gateway != model::kPortOff;
   if (view_ == nullptr || !is_gateway) {
     gateway_.reset();
-    running_.reset();
+    gateway_callbacks_.cancel();
     linked_.reset();
   } else if (gateway_ != nullptr) {
     gateway_->update(view_->catalog, identity_);
@@ -77,7 +77,7 @@ void FederationPart::reconcile() {
 Status FederationPart::start_gateway() {
   MESH_TRY(bind, net::IpAddress::parse(config_.bind));
   MESH_TRY(advertise, net::IpAddress::parse(config_.advertise));
-  running_ = std::make_shared<bool>();
+  gateway_callbacks_.cancel();
   federation::MeshGatewayOptions options{.cluster_id = view_->catalog.cluster()->id,
                                          .node_id = view_->local.node().id.text(),
                                          .seed = rng_.next(),
@@ -86,9 +86,9 @@ Status FederationPart::start_gateway() {
   // As in the proxy, slow readers are reset only at twice the budget.
   options.peer_buffer_bytes_max = 2 * queued_bytes_within(usable_memory(), config_.buffer_mib);
   options.on_linked = [this, back = loop_.ref(),
-                       running = std::weak_ptr(running_)](std::vector<std::string> peers) {
+                       running = gateway_callbacks_.watch()](std::vector<std::string> peers) {
     (void)back.post([this, running, linked = std::move(peers)] {
-      if (running.expired()) return;
+      if (!running()) return;
       linked_ = linked;
       publish_row();
     });

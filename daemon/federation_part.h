@@ -5,6 +5,7 @@
 #include "agent/service.h"
 #include "daemon/gateway_thread.h"
 #include "model/config/config.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/timer.h"
 
 namespace mesh::daemon {
@@ -38,7 +39,7 @@ class FederationPart final : public agent::AgentService {
   std::unique_ptr<GatewayThread> gateway_;
   std::string address_;
   std::optional<std::vector<std::string>> linked_;  // no value before the gateway's first report
-  std::shared_ptr<bool> running_;                   // reports of a stopped gateway find this expired
+  net::CallbackScope gateway_callbacks_;
   bool writing_ = false;
   net::Timer start_retry_{loop_, [this] { reconcile(); }};
   net::Timer write_pause_{loop_, [this] {

@@ -114,9 +114,9 @@ void Driver::Metrics::count(const Counts& now) {
 
 Driver::Driver(net::Loop& loop, DriverOptions options, MetricRegistry& metrics, DriverObserver& observer)
     : loop_(loop), options_(std::move(options)), observer_(observer), metrics_(std::make_unique<Metrics>(metrics)),
-      self_(std::make_shared<Driver*>(this)), streams_(loop, *this), timer_(loop, [this] { happen(Tick{}); }) {}
+      streams_(loop, *this), timer_(loop, [this] { happen(Tick{}); }) {}
 
-Driver::~Driver() { *self_ = nullptr; }
+Driver::~Driver() = default;
 
 Result<std::unique_ptr<Driver>> Driver::start(net::Loop& loop, DriverOptions options, MetricRegistry& metrics,
                                               DriverObserver& observer) {
@@ -217,14 +217,12 @@ std::optional<Bytes> Driver::step(Event event) {
     streams_.call(std::move(call), to);
   }
   if (!actions.events.empty() || !actions.user_events.empty() || actions.left) {
-    loop_.defer([self = self_, events = std::move(actions.events), user_events = std::move(actions.user_events), left = actions.left]() mutable {
-      if (*self != nullptr) (*self)->report(events, user_events, left);
-    });
+    loop_.defer(callbacks_.bind([this, events = std::move(actions.events), user_events = std::move(actions.user_events), left = actions.left] {
+      report(events, user_events, left);
+    }));
   }
   if (actions.self_seen_at) {
-    loop_.defer([self = self_, address = from_peer(*actions.self_seen_at)] {
-      if (*self != nullptr) (*self)->observer_.on_self_seen_at(address);
-    });
+    loop_.defer(callbacks_.bind([this, address = from_peer(*actions.self_seen_at)] { observer_.on_self_seen_at(address); }));
   }
   metrics_->count(core_->counts());
   timer_.start_at(core_->next_deadline());
@@ -232,14 +230,14 @@ std::optional<Bytes> Driver::step(Event event) {
 }
 
 void Driver::report(const std::vector<MemberEvent>& events, const std::vector<UserEvent>& user_events, bool left) {
-  const std::shared_ptr<Driver*> self = self_;
+  const net::CallbackScope::StackWatch alive(callbacks_);
   for (const MemberEvent& event : events) {
     observer_.on_member(event);
-    if (*self == nullptr) return;
+    if (!alive()) return;
   }
   for (const UserEvent& event : user_events) {
     observer_.on_user_event(event);
-    if (*self == nullptr) return;
+    if (!alive()) return;
   }
   if (left) observer_.on_left();
 }

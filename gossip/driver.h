@@ -17,6 +17,7 @@
 #include "gossip/core.h"
 #include "gossip/driver_streams.h"
 #include "net/address.h"
+#include "net/loop/callback_scope.h"
 #include "net/socket/tcp.h"
 #include "net/loop/timer.h"
 #include "net/socket/udp.h"
@@ -111,7 +112,7 @@ class Driver final : private StreamUser {
   DriverOptions options_;
   DriverObserver& observer_;
   std::unique_ptr<Metrics> metrics_;
-  std::shared_ptr<Driver*> self_;  // null inside once the driver is gone
+  net::CallbackScope callbacks_;
   DriverStreams streams_;
   net::Timer timer_;
   std::unique_ptr<net::StreamListener> tcp_;

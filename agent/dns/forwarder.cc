@@ -37,8 +37,7 @@ Bytes with_id(Bytes packet, std::uint16_t id) {
 Forwarder::Forwarder(net::Loop& loop, ForwarderOptions options, std::uint64_t seed, MetricRegistry* metrics)
     : loop_(loop),
       options_(bounded(std::move(options))),
-      rng_(seed),
-      self_(std::make_shared<Forwarder*>(this)) {
+      rng_(seed) {
   if (metrics == nullptr) return;
   asked_ = metrics->counter({.name = "meshd_dns_forwards_total", .help = "DNS queries forwarded to recursors."});
   cached_ = metrics->counters({.name = "meshd_dns_forwards_cached_total", .help = "DNS queries answered from the recursor cache.", .labels = {"state"}});
@@ -54,7 +53,7 @@ Forwarder::Forwarder(net::Loop& loop, ForwarderOptions options, std::uint64_t se
                              HistogramScale::latency());
 }
 
-Forwarder::~Forwarder() { *self_ = nullptr; }
+Forwarder::~Forwarder() = default;
 
 void Forwarder::ask(ByteView query, bool over_tcp, OnReply on_reply) {
   const Bytes forwarded = without_cookie(query);
@@ -144,9 +143,9 @@ void Forwarder::refuse(OnReply on_reply, std::string_view why) {
 }
 
 void Forwarder::later(OnReply on_reply, Result<Bytes> reply) {
-  loop_.defer([self = self_, on_reply = std::move(on_reply), reply = std::move(reply)]() mutable {
-    if (*self != nullptr) on_reply(std::move(reply));
-  });
+  loop_.defer(callbacks_.bind([on_reply = std::move(on_reply), reply = std::move(reply)]() mutable {
+    on_reply(std::move(reply));
+  }));
 }
 
 void Forwarder::finished(const std::string& key, Result<Bytes> reply) {
@@ -173,9 +172,9 @@ void Forwarder::finished(const std::string& key, Result<Bytes> reply) {
     reply = std::move(*kept);
   }
   // A completion may destroy this forwarder.
-  const auto self = self_;
+  const net::CallbackScope::StackWatch alive(callbacks_);
   for (Waiter& waiter : pending.waiters) {
-    if (*self == nullptr) return;
+    if (!alive()) return;
     waiter.on_reply(reply.ok() ? Result<Bytes>(with_id(*reply, waiter.id)) : Result<Bytes>(reply.error()));
   }
 }

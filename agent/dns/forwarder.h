@@ -40,6 +40,7 @@
 #include "base/time.h"
 #include "model/config/config.h"
 #include "net/address.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/timer.h"
 
 namespace mesh::net {
@@ -120,7 +121,7 @@ class Forwarder {
   std::map<net::Address, MonoTime> answered_at_;  // by recursor
   ClientTable<std::monostate> zones_;
   std::map<std::string, Pending> relays_;  // by packet without its id, and transport
-  std::shared_ptr<Forwarder*> self_;  // for what was deferred and may outlive this object
+  net::CallbackScope callbacks_;
   CounterFamily failures_;
   Counter asked_;
   ReplyCache cache_;

@@ -15,14 +15,11 @@ TcpSession::TcpSession(net::Loop& loop, Server& server, std::unique_ptr<net::Str
       stream_(std::move(stream)),
       origin_(std::move(origin)),
       slot_(std::move(slot)),
-      idle_(loop, [this] { on_idle(); }),
-      self_(std::make_shared<TcpSession*>(this)) {
+      idle_(loop, [this] { on_idle(); }) {
   stream_->set_observer(this);
   stream_->resume_reading();
   idle_.start_after(kTcpIdleMax);
 }
-
-TcpSession::~TcpSession() { *self_ = nullptr; }
 
 void TcpSession::on_data(ByteView data) {
   input_.append(data);
@@ -57,9 +54,7 @@ void TcpSession::answer(ByteView packet) {
     case Step::Forward: break;
   }
   ++forwards_;
-  server_.answer_later(step, packet, origin_, [self = self_](Bytes reply) {
-    if (*self != nullptr) (*self)->forwarded(reply);
-  });
+  server_.answer_later(step, packet, origin_, callbacks_.bind([this](const Bytes& reply) { forwarded(reply); }));
 }
 
 void TcpSession::send(ByteView reply) {

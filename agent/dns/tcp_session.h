@@ -7,6 +7,7 @@
 #include "agent/dns/server.h"
 #include "base/bytes.h"
 #include "base/fair_quota.h"
+#include "net/loop/callback_scope.h"
 #include "net/socket/tcp.h"
 #include "net/loop/timer.h"
 
@@ -16,7 +17,6 @@ namespace mesh::dns {
 class TcpSession final : private net::StreamObserver {
  public:
   TcpSession(net::Loop& loop, Server& server, std::unique_ptr<net::Stream> stream, Origin origin, FairQuota::Slot slot);
-  ~TcpSession() override;
 
  private:
   void on_data(ByteView data) override;
@@ -42,7 +42,7 @@ class TcpSession final : private net::StreamObserver {
   std::size_t forwards_ = 0;
   bool blocked_ = false;  // the peer does not read
   bool ended_ = false;    // the peer will send no more
-  std::shared_ptr<TcpSession*> self_;
+  net::CallbackScope callbacks_;
 };
 
 }  // namespace mesh::dns

@@ -12,6 +12,7 @@
 #include "model/identity/ca_config.h"
 #include "model/routing/gateway.h"
 #include "model/names.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/work_queue.h"
 #include "net/crypto/crypto.h"
 #include "net/loop/loop.h"
@@ -55,13 +56,11 @@ class CertificateKeeper::Order {
     if (subject_ == kNode && keeper_.needs_join()) return renew_expired();
     const std::string key = subject_ == kNode ? keeper_.options_.node.key_pem : std::string();
     keeper_.cpu_.run([key] { return make_request(key); },
-                     [this, alive = std::weak_ptr(alive_)](Result<MadeRequest> made) {
-                       if (!alive.expired()) sign(std::move(made));
-                     });
+                     callbacks_.bind([this](Result<MadeRequest> made) { sign(std::move(made)); }));
   }
 
   // Nothing is called from here on, also not what is posted already.
-  void cancel() { alive_.reset(); }
+  void cancel() { callbacks_.cancel(); }
 
  private:
   // The channel cannot be used with it: over the Join call, which knows the node by its key. It rewrites the node's files,
@@ -69,9 +68,7 @@ class CertificateKeeper::Order {
   void renew_expired() {
     keeper_.writer_.forget(keeper_.file_of(subject_).path);
     keeper_.disk_.run([renew = keeper_.options_.renew, files = keeper_.options_.files, more = keeper_.server_candidates_] { return renew(files, more); },
-                      [this, alive = std::weak_ptr(alive_)](Loaded renewed) {
-                        if (!alive.expired()) on_renewed(std::move(renewed));
-                      });
+                      callbacks_.bind([this](Loaded renewed) { on_renewed(std::move(renewed)); }));
   }
 
   void on_renewed(Loaded renewed) {
@@ -79,12 +76,11 @@ class CertificateKeeper::Order {
     if (!renewed.ok() || !has_expired_ca(*keeper_.trust_)) return finish(std::move(renewed));
     // The catalog cannot bring the new root, because the channel rejects an expired CA. The Join call has saved it.
     keeper_.disk_.run([files = keeper_.options_.files] { return files.read(); },
-                      [this, alive = std::weak_ptr(alive_)](Result<NodeIdentity> node) {
-                        if (alive.expired()) return;
+                      callbacks_.bind([this](Result<NodeIdentity> node) {
                         if (!node.ok()) return finish(std::move(node).error());
                         if (has_expired_ca(*keeper_.trust_)) keeper_.trust_ = node->trust;
                         finish(node->identity);
-                      });
+                      }));
   }
 
   // Servers that are down, or have no leader or valid certificate yet, are no reason to delete this host's state.
@@ -102,9 +98,7 @@ class CertificateKeeper::Order {
     request.on_demand = keeper_.reserved_.contains(subject_);
     request.node_id = model::NodeId(keeper_.options_.node.record.node_id);
     keeper_.servers_.sign(std::move(request), keeper_.loop_.now() + kSignTimeout,
-                          [this, alive = std::weak_ptr(alive_)](Result<model::SignResponse> response) {
-                            if (!alive.expired()) keep(std::move(response));
-                          });
+                          callbacks_.bind([this](Result<model::SignResponse> response) { keep(std::move(response)); }));
   }
 
   void keep(Result<model::SignResponse> response) {
@@ -113,9 +107,7 @@ class CertificateKeeper::Order {
     NewIdentity made{.chain_pem = response_.certificate, .key_pem = std::move(key_pem_), .root_pems = {}};
     for (const model::CaRoot& root : response_.roots) made.root_pems.push_back(root.certificate);
     keeper_.cpu_.run([file = keeper_.file_of(subject_), made = std::move(made)] { return check_identity(file, made); },
-                     [this, alive = std::weak_ptr(alive_)](Result<CheckedIdentity> checked) {
-                       if (!alive.expired()) save(std::move(checked));
-                     });
+                     callbacks_.bind([this](Result<CheckedIdentity> checked) { save(std::move(checked)); }));
   }
 
   void save(Result<CheckedIdentity> checked) {
@@ -131,7 +123,7 @@ class CertificateKeeper::Order {
   std::string subject_;
   std::string key_pem_;
   model::SignResponse response_;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  net::CallbackScope callbacks_;
 };
 
 CertificateKeeper::CertificateKeeper(net::Loop& loop, net::RpcChannel& channel, MetricRegistry& metrics, Rng rng, Options options)

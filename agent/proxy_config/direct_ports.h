@@ -1,11 +1,10 @@
 // Supplies the default address of direct ports, and passes on whether the proxy could open them. Agent loop.
 #pragma once
 
-#include <memory>
-
 #include "agent/checks/sidecar_health.h"
 #include "agent/proxy/proxy.h"
 #include "agent/service.h"
+#include "net/loop/callback_scope.h"
 
 namespace mesh::agent {
 
@@ -20,7 +19,8 @@ class DirectPorts final : public SnapshotSource {
  private:
   net::IpAddress mesh_ip_;
   UniqueFunction<void(ListenerStates)> on_change_;
-  std::shared_ptr<proxy::DirectListenerStates> states_ = std::make_shared<proxy::DirectListenerStates>();
+  proxy::DirectListenerStates states_;
+  net::CallbackScope callbacks_;
 };
 
 }  // namespace mesh::agent

@@ -29,7 +29,7 @@ class LoopThread {
     if (const Status started = try_start(); !started.ok()) fail_startup(started.error());
   }
   [[nodiscard]] Status try_start() {
-    MESH_TRY(thread, Thread::start(loop_->name(), [this] { loop_->run(); }));
+    MESH_TRY(thread, loop_->start_thread());
     thread_ = std::move(thread);
     return {};
   }

@@ -12,11 +12,9 @@ HttpOriginServer::HttpOriginServer(Loop& loop, HttpHandler& handler, const HttpS
     : loop_(loop),
       handler_(handler),
       limits_(limits),
-      clients_(std::make_unique<HttpClients>(loop, limits_)),
-      self_(std::make_shared<HttpOriginServer*>(this)) {}
+      clients_(std::make_unique<HttpClients>(loop, limits_)) {}
 
 HttpOriginServer::~HttpOriginServer() {
-  *self_ = nullptr;
   listeners_.clear();
   close_all();
 }
@@ -109,9 +107,7 @@ void HttpOriginServer::stop(MonoTime deadline, UniqueFunction<void()> on_stopped
 void HttpOriginServer::maybe_stopped() {
   if (!stopping_ || !connections_.empty() || !on_stopped_) return;
   if (force_) force_->stop();
-  loop_.defer([self = self_, fn = std::exchange(on_stopped_, nullptr)]() mutable {
-    if (*self != nullptr) fn();
-  });
+  loop_.defer(callbacks_.bind(std::exchange(on_stopped_, nullptr)));
 }
 
 }  // namespace mesh::net

@@ -29,6 +29,7 @@
 #include "net/http/gzip.h"
 #include "net/http/stream.h"
 #include "net/http1/writer.h"
+#include "net/loop/callback_scope.h"
 #include "net/socket/tcp.h"
 #include "net/loop/timer.h"
 
@@ -216,7 +217,7 @@ class HttpOriginServer {
   Gzip gzip_;
   std::unique_ptr<Timer> force_;
   UniqueFunction<void()> on_stopped_;
-  std::shared_ptr<HttpOriginServer*> self_;  // null inside once the server is gone
+  CallbackScope callbacks_;
   bool stopping_ = false;
   bool paused_ = false;
   std::uint64_t refused_ = 0;

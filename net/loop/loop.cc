@@ -12,6 +12,7 @@
 #include "base/os/fd.h"
 #include "base/mailbox.h"
 #include "base/os/resources.h"
+#include "base/os/thread.h"
 #include "net/loop/send_batch.h"
 #include "net/loop/timer.h"
 
@@ -111,7 +112,8 @@ Loop::Loop(std::string name) : Loop(std::move(name), Unopened{}) {
 }
 
 Loop::Loop(std::string name, Unopened)
-    : name_(std::move(name)), read_buffer_(std::make_unique_for_overwrite<char[]>(kReadBufferBytes)) {}
+    : name_(std::move(name)), read_buffer_(std::make_unique_for_overwrite<char[]>(kReadBufferBytes)),
+      creator_(this_thread()), owner_(creator_) {}
 
 Status Loop::open() {
   std::signal(SIGPIPE, SIG_IGN);  // libuv writes without MSG_NOSIGNAL
@@ -145,6 +147,8 @@ Status Loop::open() {
 
 Loop::~Loop() {
   if (handles_ == nullptr) return;  // create() failed
+  DCHECK(owner_.load(std::memory_order_relaxed) == creator_, "loop {} is destroyed while another thread runs it", name_);
+  take_ownership();
   slot_->close();
   // Destroying a function may destroy objects that defer more.
   std::vector<UniqueFunction<void()>> dropped;
@@ -177,11 +181,22 @@ Status Loop::batch_sends() {
 }
 
 void Loop::run() {
-  thread_.store(this_thread(), std::memory_order_relaxed);
+  const void* const owner = owner_.load(std::memory_order_relaxed);
+  DCHECK(owner == nullptr || owner == this_thread(), "loop {} is used by a thread that does not own it", name_);
+  take_ownership();
   while (!stopping_.load(std::memory_order_acquire)) uv_run(&handles_->loop, UV_RUN_ONCE);
   run_posted();
   finish_turn();
   stopping_.store(false, std::memory_order_relaxed);
+  owner_.store(creator_, std::memory_order_relaxed);
+}
+
+Result<Thread> Loop::start_thread() {
+  check_owner();
+  owner_.store(nullptr, std::memory_order_relaxed);
+  Result<Thread> thread = Thread::start(name_, [this] { run(); });
+  if (!thread.ok()) owner_.store(creator_, std::memory_order_relaxed);
+  return thread;
 }
 
 void Loop::stop() {
@@ -190,7 +205,8 @@ void Loop::stop() {
 }
 
 bool Loop::run_until(UniqueFunction<bool()> done, Duration at_most) {
-  thread_.store(this_thread(), std::memory_order_relaxed);
+  check_owner();
+  take_ownership();
   bool late = false;
   Timer limit(*this, [&late] { late = true; });
   limit.start_after(at_most);
@@ -204,9 +220,23 @@ MonoTime Loop::now() const { return mono_now(); }
 
 bool Loop::on_thread() const { return thread_.load(std::memory_order_relaxed) == this_thread(); }
 
-void Loop::defer(UniqueFunction<void()> fn) { deferred_.push_back(std::move(fn)); }
+bool Loop::is_owner() const { return owner_.load(std::memory_order_relaxed) == this_thread(); }
 
-void Loop::after_sends(UniqueFunction<void()> fn) { after_sends_.push_back(std::move(fn)); }
+// Relaxed, so that the check adds no synchronization that would hide a race from ThreadSanitizer.
+void Loop::take_ownership() {
+  thread_.store(this_thread(), std::memory_order_relaxed);
+  owner_.store(this_thread(), std::memory_order_relaxed);
+}
+
+void Loop::defer(UniqueFunction<void()> fn) {
+  check_owner();
+  deferred_.push_back(std::move(fn));
+}
+
+void Loop::after_sends(UniqueFunction<void()> fn) {
+  check_owner();
+  after_sends_.push_back(std::move(fn));
+}
 
 void Loop::run_posted() {
   std::vector<UniqueFunction<void()>> batch;
@@ -267,7 +297,10 @@ void Loop::run_all(std::vector<UniqueFunction<void()>>& queue) {
   if (queue.empty() && batch.capacity() <= kDeferredKeptMax) batch.swap(queue);  // its memory, for the next turn
 }
 
-uv_loop_s* Loop::raw() { return &handles_->loop; }
+uv_loop_s* Loop::raw() {
+  check_owner();
+  return &handles_->loop;
+}
 
 char* Loop::read_buffer() { return read_buffer_.get(); }
 

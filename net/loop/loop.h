@@ -1,6 +1,9 @@
 // The event loop of one thread (libuv behind it). Every socket, timer and operation of net/ belongs to one Loop for
 // life and is touched on its thread only; post() and LoopRef are the ways in from other threads.
 //
+// The thread that runs a loop owns it. Before and after that, the thread that created the loop does, so it may build and
+// destroy the loop's objects. Builds with DCHECK abort when any other thread uses them.
+//
 // Rules that all of net/ keeps:
 // - A completion fires once, never from inside the call that started it. Destroying the object cancels; nothing fires
 //   afterwards.
@@ -21,6 +24,10 @@
 
 extern "C" {
 struct uv_loop_s;
+}
+
+namespace mesh {
+class Thread;
 }
 
 namespace mesh::net {
@@ -51,7 +58,7 @@ class Loop {
   static Result<std::unique_ptr<Loop>> create(std::string name);
   // Only while a process starts: like create(), but a failure ends the process with status 1.
   explicit Loop(std::string name);
-  // On the loop's thread, or with no thread running it. Posted functions that have not run are destroyed, not called.
+  // Any thread, while none runs the loop. Posted functions that have not run are destroyed, not called.
   // REQUIRES every object that belongs to this loop is destroyed first (CHECK).
   ~Loop();
   Loop(const Loop&) = delete;
@@ -70,16 +77,19 @@ class Loop {
   // offer that, and each leaves at once.
   [[nodiscard]] Status batch_sends();
 
-  // Serves until stop(). The calling thread becomes the loop's thread.
+  // Serves until stop(). REQUIRES that the caller owns the loop.
   void run();
+  // Calls run() on a new thread with the loop's name. The caller loses ownership immediately, unless this fails.
+  [[nodiscard]] Result<Thread> start_thread();
   // Any thread. run() returns after the callback in progress; what was posted before is run first.
   void stop();
   // Serves until done() is true (looked at before each wait and after each turn) or the time is over; returns done().
-  // For tests and for programs such as meshctl that do one thing at a time.
+  // For tests and for programs such as meshctl that do one thing at a time. REQUIRES that the caller owns the loop.
   bool run_until(UniqueFunction<bool()> done, Duration at_most);
 
   [[nodiscard]] MonoTime now() const;  // a fresh reading of the monotonic clock
   [[nodiscard]] bool on_thread() const;  // true on the thread that last ran the loop
+  void check_owner() const { DCHECK(is_owner(), "loop {} is used by a thread that does not own it", name_); }
 
   // Any thread: fn runs on the loop's thread, in the order of arrival. Not for data that a
   // peer sizes: whoever posts bounds what is on its way.
@@ -118,6 +128,8 @@ class Loop {
 
   Loop(std::string name, Unopened);
   [[nodiscard]] Status open();
+  [[nodiscard]] bool is_owner() const;
+  void take_ownership();
   void run_posted();
   void run_deferred();
   static void run_all(std::vector<UniqueFunction<void()>>& queue);
@@ -141,6 +153,8 @@ class Loop {
   MonoTime poll_until_{};
   std::atomic<bool> stopping_{false};
   std::atomic<const void*> thread_{nullptr};
+  const void* creator_ = nullptr;
+  std::atomic<const void*> owner_{nullptr};  // null while the loop's thread starts
 };
 
 }  // namespace mesh::net

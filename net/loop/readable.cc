@@ -32,6 +32,7 @@ Result<std::unique_ptr<Readable>> Readable::watch(Loop& loop, int descriptor, Un
 
 Readable::~Readable() {
   if (block_ == nullptr) return;
+  static_cast<Loop*>(block_->handle.loop->data)->check_owner();
   block_->owner = nullptr;
   uv_poll_stop(&block_->handle);
   uv_close(reinterpret_cast<uv_handle_t*>(&block_->handle),

@@ -27,6 +27,7 @@ SignalWatcher::SignalWatcher(Loop& loop, int number, UniqueFunction<void()> on_s
 }
 
 SignalWatcher::~SignalWatcher() {
+  static_cast<Loop*>(block_->handle.loop->data)->check_owner();
   block_->open = false;
   uv_close(reinterpret_cast<uv_handle_t*>(&block_->handle),
            [](uv_handle_t* handle) { delete static_cast<Block*>(handle->data); });

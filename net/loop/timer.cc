@@ -15,6 +15,7 @@ constexpr Duration kRearmDelayMax = seconds(5);
 }  // namespace
 
 void Timer::start_at(MonoTime deadline) {
+  loop_.check_owner();
   deadline_ = deadline;
   if (deadline_ < armed_for_) return arm();
   if (deadline_ == kNever) return;
@@ -28,6 +29,9 @@ void Timer::start_after(Duration delay) {
 }
 
 // What is armed stays so: fired() finds nothing to do, or the next start finds it armed early enough.
-void Timer::stop() { deadline_ = kNever; }
+void Timer::stop() {
+  loop_.check_owner();
+  deadline_ = kNever;
+}
 
 }  // namespace mesh::net

@@ -28,6 +28,7 @@ Timer::Timer(Loop& loop, UniqueFunction<void()> on_fire) : loop_(loop), on_fire_
 }
 
 Timer::~Timer() {
+  loop_.check_owner();
   block_->owner = nullptr;
   uv_close(reinterpret_cast<uv_handle_t*>(&block_->handle),
            [](uv_handle_t* handle) { const auto last = std::move(static_cast<Block*>(handle->data)->self); });

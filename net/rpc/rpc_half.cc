@@ -4,10 +4,7 @@
 
 namespace mesh::net {
 
-RpcHalf::~RpcHalf() {
-  *gone_ = true;
-  *total_ -= counted_;
-}
+RpcHalf::~RpcHalf() { *total_ -= counted_; }
 
 void RpcHalf::stop_reading() {
   stopped_ = true;
@@ -24,9 +21,9 @@ void RpcHalf::on_data(ByteView data) {
     backlog_.append(data);
     return;
   }
-  const auto gone = gone_;
+  const CallbackScope::StackWatch alive(callbacks_);
   const std::size_t taken = deliver(data);
-  if (*gone) return;
+  if (!alive()) return;
   if (stream_ != nullptr) stream_->consume(stopped_ ? data.size() : taken);
   if (!stopped_) backlog_.append(data.substr(taken));
 }
@@ -39,19 +36,19 @@ void RpcHalf::on_end() {
 void RpcHalf::pump() {
   if (stopped_) return;
   const Bytes held = std::exchange(backlog_, {});
-  const auto gone = gone_;
+  const CallbackScope::StackWatch alive(callbacks_);
   const std::size_t taken = held.empty() ? 0 : deliver(held);
-  if (*gone) return;
+  if (!alive()) return;
   if (stream_ != nullptr) stream_->consume(stopped_ ? held.size() : taken);
   if (stopped_) return;
   backlog_.append(held, taken);
   maybe_complete();
 }
 
-// How much of data was dealt with. Nothing of this may be used after *gone.
+// How much of data was dealt with. May destroy this object.
 std::size_t RpcHalf::deliver(ByteView data) {
   const std::size_t size = data.size();
-  const auto gone = gone_;
+  const CallbackScope::StackWatch alive(callbacks_);
   while (!stopped_ && ready()) {
     auto more = reader_.next(data);
     if (more.ok() && !*more && count_unfinished() > kRpcUnfinishedBytesMax)
@@ -63,7 +60,7 @@ std::size_t RpcHalf::deliver(ByteView data) {
     }
     if (!*more) return size;
     on_message(reader_.message());
-    if (*gone) return size;
+    if (!alive()) return size;
   }
   if (!stopped_) (void)count_unfinished();
   return size - data.size();

@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "net/http2/session.h"
+#include "net/loop/callback_scope.h"
 #include "net/rpc/rpc_grpc.h"
 
 namespace mesh::net {
@@ -41,8 +42,7 @@ class RpcHalf : public Http2StreamObserver {
     (void)count_unfinished();
   }
   [[nodiscard]] GrpcReader& reader() { return reader_; }
-  // True inside once this is destroyed.
-  [[nodiscard]] std::shared_ptr<bool> gone() const { return gone_; }
+  [[nodiscard]] const CallbackScope& callbacks() const { return callbacks_; }
 
   std::unique_ptr<Http2Stream> stream_;
 
@@ -59,7 +59,7 @@ class RpcHalf : public Http2StreamObserver {
   bool ended_ = false;
   bool stopped_ = false;
   bool completed_ = false;
-  std::shared_ptr<bool> gone_ = std::make_shared<bool>(false);
+  CallbackScope callbacks_;
 };
 
 }  // namespace mesh::net

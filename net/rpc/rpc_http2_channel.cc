@@ -89,9 +89,7 @@ class ClientEnd : public RpcHalf {
   void fail_later(Error why) {
     stop_reading();
     stream_.reset();
-    core_->loop.defer([this, gone = gone(), why = std::move(why)]() mutable {
-      if (!*gone) ended(std::move(why));
-    });
+    core_->loop.defer(callbacks().bind([this, why = std::move(why)]() mutable { ended(std::move(why)); }));
   }
 
   void on_headers(Http2Headers headers, Headers kind) override;
@@ -232,10 +230,10 @@ class Http2RpcStream final : public RpcStream, public ClientEnd {
     std::exchange(observer_, nullptr)->on_end(std::move(*end_));
   }
   void go_on_later() {
-    core_->loop.defer([this, is_gone = gone()] {
-      if (*is_gone) return;
+    core_->loop.defer([this, alive = callbacks().watch()] {
+      if (!alive()) return;
       pump();
-      if (!*is_gone) tell_end();
+      if (alive()) tell_end();
     });
   }
 

@@ -6,6 +6,7 @@
 #include <optional>
 #include <unordered_map>
 
+#include "net/loop/callback_scope.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
@@ -262,10 +263,7 @@ class StreamSink final : public RpcStreamSink {
  public:
   StreamSink(LoopRef client, std::weak_ptr<ClientStream> stream, std::uint64_t id)
       : client_(std::move(client)), stream_(std::move(stream)), id_(id) {}
-  ~StreamSink() override {
-    *self_ = nullptr;
-    end(server_gone());
-  }
+  ~StreamSink() override { end(server_gone()); }
 
   void entered(ListenerCore& core) {
     core_ = &core;
@@ -318,17 +316,15 @@ class StreamSink final : public RpcStreamSink {
   // Not inside the handler's own call.
   void deliver_later() {
     if (core_ == nullptr || (inbox_.waiting.empty() && !client_ended_)) return;
-    (void)core_->server_loop.post([self = self_] {
-      if (*self != nullptr) (*self)->deliver();
-    });
+    (void)core_->server_loop.post(callbacks_.bind([this] { deliver(); }));
   }
   // Ends the stream now; the handler hears of it after the call in progress.
   bool give_up(Error why) {
     const LoopRef server = core_ == nullptr ? LoopRef() : core_->server_loop;
     end(std::move(why));
-    (void)server.post([self = self_] {
-      if (*self != nullptr && (*self)->observer_ != nullptr) (*self)->observer_->on_closed();
-    });
+    (void)server.post(callbacks_.bind([this] {
+      if (observer_ != nullptr) observer_->on_closed();
+    }));
     return true;
   }
   void leave() {
@@ -347,7 +343,7 @@ class StreamSink final : public RpcStreamSink {
   std::uint64_t id_;
   ListenerCore* core_ = nullptr;
   RpcServerStreamObserver* observer_ = nullptr;
-  std::shared_ptr<StreamSink*> self_ = std::make_shared<StreamSink*>(this);
+  CallbackScope callbacks_;
   Window window_;
   Inbox inbox_;
   bool client_ended_ = false;  // and not yet told
@@ -356,13 +352,13 @@ class StreamSink final : public RpcStreamSink {
 
 void StreamSink::deliver() {
   if (inbox_.delivering) return;
-  const auto self = self_;  // an observer may destroy this
+  const CallbackScope::StackWatch alive(callbacks_);  // an observer may destroy this
   inbox_.delivering = true;
   while (!over_ && observer_ != nullptr && !inbox_.paused && !inbox_.waiting.empty()) {
     const SharedBytes message = std::move(inbox_.waiting.front());
     inbox_.waiting.pop_front();
     observer_->on_message(*message);
-    if (*self == nullptr) return;
+    if (!alive()) return;
     if (const std::size_t bytes = inbox_.consumed(*message); bytes != 0)
       (void)at_client([bytes](ClientStream& stream) { stream.credited(bytes); });
   }

@@ -92,7 +92,7 @@ Result<UniqueFd> bind_listener(const Endpoint& where, const ListenOptions& optio
 }  // namespace
 
 StreamListener::StreamListener(Loop& loop, OnAccept on_accept)
-    : loop_(loop), on_accept_(std::move(on_accept)), self_(std::make_shared<StreamListener*>(this)) {}
+    : loop_(loop), on_accept_(std::move(on_accept)) {}
 
 Result<std::unique_ptr<StreamListener>> StreamListener::listen(Loop& loop, const Endpoint& where,
                                                                const ListenOptions& options, OnAccept on_accept) {
@@ -132,7 +132,7 @@ int StreamListener::open(UniqueFd socket, const ListenOptions& options) {
 }
 
 StreamListener::~StreamListener() {
-  *self_ = nullptr;
+  loop_.check_owner();
   watcher_.reset();
   if (shared_ || leaves_bound_sockets()) return;
   if (unix_inode_ != 0 && inode_of(local_.unix_path()) == unix_inode_) unlink_socket(local_.unix_path());
@@ -143,11 +143,13 @@ StreamListener::~StreamListener() {
 int StreamListener::descriptor() const { return socket_.get(); }
 
 void StreamListener::pause() {
+  loop_.check_owner();
   paused_ = true;
   watcher_.reset();
 }
 
 void StreamListener::resume() {
+  loop_.check_owner();
   paused_ = false;
   watch();
 }
@@ -169,8 +171,8 @@ void StreamListener::back_off() {
 }
 
 void StreamListener::accept_pending() {
-  const auto self = self_;
-  for (int count = 0; count < kAcceptsPerTurn && *self != nullptr && !paused_; ++count) {
+  const CallbackScope::StackWatch alive(callbacks_);
+  for (int count = 0; count < kAcceptsPerTurn && alive() && !paused_; ++count) {
     if (UniqueFd connection(accept_on(descriptor())); connection) {
       deliver(std::move(connection));
       continue;
@@ -191,10 +193,10 @@ void StreamListener::deliver(UniqueFd connection) {
   if (code != 0) return block->close();
   (void)connection.release();
   // The callback may destroy the listener.
-  const auto self = self_;
+  const CallbackScope::StackWatch alive(callbacks_);
   OnAccept fn = std::move(on_accept_);
   fn(Stream::Block::finish(loop_, block));
-  if (*self != nullptr) on_accept_ = std::move(fn);
+  if (alive()) on_accept_ = std::move(fn);
 }
 
 }  // namespace mesh::net

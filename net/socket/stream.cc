@@ -7,6 +7,7 @@
 #include <cstring>
 
 #include "net/loop/loop.h"
+#include "base/os/uninitialized.h"
 #include "net/socket/sockets.h"
 #include "net/socket/stream_block.h"
 #include "net/socket/tcp_limits.h"
@@ -108,13 +109,14 @@ Result<std::unique_ptr<Stream>> Stream::adopt(Loop& loop, int descriptor, bool e
 }
 
 Stream::~Stream() {
+  loop_.check_owner();
   flush_batch();
   count_sent(queued_bytes_);
-  if (failing_later_) *failing_later_ = nullptr;
   if (block_ != nullptr) block_->close();
 }
 
 void Stream::reset() {
+  loop_.check_owner();
   if (block_ == nullptr) return;
   flush_batch();
   set_on_close(descriptor(), OnClose::Reset);
@@ -123,6 +125,7 @@ void Stream::reset() {
 
 // The block closes its descriptor; the copy keeps the connection.
 HandedStream Stream::hand_over() {
+  loop_.check_owner();
   HandedStream handed;
   flush_batch();
   if (block_ == nullptr || failed_) return handed;
@@ -147,7 +150,7 @@ Bytes Stream::unsent() const {
 }
 
 void Stream::let_go() {
-  if (failing_later_) *failing_later_ = nullptr;
+  callbacks_.cancel();
   count_sent(queued_bytes_);
   options_.share.reset();
   failed_ = true;  // from here every call is a no-op
@@ -162,6 +165,7 @@ void Stream::set_remote(const Address& client) {
 }
 
 void Stream::set_options(const StreamOptions& options) {
+  loop_.check_owner();
   count_sent(queued_bytes_);
   options_ = options;
   if (options_.share != nullptr) options_.share->queued(queued_bytes_);
@@ -172,6 +176,7 @@ void Stream::set_options(const StreamOptions& options) {
 // ---- reading ----
 
 void Stream::resume_reading() {
+  loop_.check_owner();
   if (reading_ || ended_ || failed_) return;
   reading_ = true;
   if (std::exchange(watched_, true)) return;
@@ -189,6 +194,7 @@ void Stream::resume_reading() {
 
 // The socket is watched on until something comes: most pauses are over by then, and have cost no system call.
 void Stream::pause_reading() {
+  loop_.check_owner();
   if (!reading_) return;
   reading_ = false;
   if (write_failure_) fail_later(*std::exchange(write_failure_, std::nullopt));
@@ -202,7 +208,10 @@ std::size_t Stream::read_bytes_max() {
   return options_.share->full() ? std::min(StreamShare::kSmallReadBytes, limit) : limit;
 }
 
-void Stream::limit_reads(std::size_t bytes) { read_limit_ = static_cast<std::uint32_t>(std::min<std::size_t>(bytes, UINT32_MAX)); }
+void Stream::limit_reads(std::size_t bytes) {
+  loop_.check_owner();
+  read_limit_ = static_cast<std::uint32_t>(std::min<std::size_t>(bytes, UINT32_MAX));
+}
 
 ByteView Stream::peek(std::span<char> buffer) const {
   const ssize_t count = ::recv(descriptor(), buffer.data(), buffer.size(), MSG_PEEK);
@@ -249,11 +258,13 @@ void Stream::on_end_of_input() {
 // ---- writing ----
 
 bool Stream::write(std::span<const ByteView> pieces) {
+  loop_.check_owner();
   if (failed_ || shutdown_wanted_ || write_failure_) return true;
   return queue_rest(pieces, try_write(pieces));
 }
 
 bool Stream::write_owned(Bytes data) {
+  loop_.check_owner();
   if (failed_ || shutdown_wanted_ || write_failure_) return true;
   const ByteView whole = data;
   const std::size_t sent = try_write(std::span<const ByteView>(&whole, 1));
@@ -283,6 +294,7 @@ std::size_t Stream::try_write(std::span<const ByteView> pieces) {
 }
 
 void Stream::flush_batch() {
+  loop_.check_owner();
   if (batched_ != nullptr) loop_.send_batch()->flush();
 }
 
@@ -293,7 +305,7 @@ void Stream::on_batch_sent(int result) {
 
 std::size_t Stream::send_now(std::span<const ByteView> pieces) {
   if (!may_send()) return 0;
-  std::array<iovec, kPiecesMax> buffers;
+  MESH_UNINITIALIZED std::array<iovec, kPiecesMax> buffers;
   unsigned count = 0;
   for (const ByteView& piece : pieces) {
     if (piece.empty()) continue;
@@ -350,7 +362,7 @@ void Stream::count_sent(std::size_t bytes) {
 }
 
 void Stream::submit() {
-  std::array<uv_buf_t, kPiecesMax> buffers;
+  MESH_UNINITIALIZED std::array<uv_buf_t, kPiecesMax> buffers;
   unsigned count = 0;
   std::size_t bytes = 0;
   for (const auto& chunk : block_->chunks) {
@@ -419,6 +431,7 @@ void Stream::watch_silence() {
 }
 
 void Stream::shutdown_write() {
+  loop_.check_owner();
   flush_batch();
   if (shutdown_wanted_ || failed_) return;
   shutdown_wanted_ = true;
@@ -461,10 +474,7 @@ void Stream::fail_later(Error failure) {
   if (failed_) return;
   failed_ = true;
   pause_reading();
-  failing_later_ = std::make_shared<Stream*>(this);
-  loop_.defer([token = failing_later_, failure = std::move(failure)] {
-    if (Stream* self = *token; self != nullptr) self->fail_now(failure);
-  });
+  loop_.defer(callbacks_.bind([this, failure = std::move(failure)] { fail_now(failure); }));
 }
 
 void Stream::fail_now(const Error& failure) {

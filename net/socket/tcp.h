@@ -26,6 +26,7 @@
 #include "base/result.h"
 #include "base/time.h"
 #include "net/address.h"
+#include "net/loop/callback_scope.h"
 #include "net/socket/byte_stream.h"
 #include "net/socket/client_address.h"
 #include "net/loop/send_batch.h"
@@ -142,7 +143,7 @@ class Stream final : public ByteStream {
   std::unique_ptr<Timer> stall_;           // made when output first has to wait
   std::size_t stall_mark_ = 0;             // what libuv had left when the stall timer started
   std::optional<Error> write_failure_;     // reported once what the peer sent before has been read
-  std::shared_ptr<Stream*> failing_later_; // null inside once the stream is gone
+  CallbackScope callbacks_;
   bool reading_ = false;
   bool watched_ = false;  // libuv would read; true behind a pause until something comes
   bool ended_ = false;
@@ -201,7 +202,7 @@ class StreamListener {
   UniqueFd socket_;
   std::unique_ptr<Readable> watcher_;      // null while paused or backing off
   std::unique_ptr<Timer> retry_;           // created by the first failure
-  std::shared_ptr<StreamListener*> self_;  // null inside once the listener is gone
+  CallbackScope callbacks_;
   Endpoint local_;
   std::uint64_t unix_inode_ = 0;
   bool shared_ = false;

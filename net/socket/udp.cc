@@ -7,6 +7,7 @@
 #include <cstring>
 #include <utility>
 
+#include "base/os/uninitialized.h"
 #include "net/loop/loop.h"
 #include "net/socket/kept_sockets.h"
 #include "net/socket/sockets.h"
@@ -75,6 +76,7 @@ Result<std::unique_ptr<UdpSocket>> UdpSocket::adopt(Loop& loop, UniqueFd fd, con
 
 UdpSocket::~UdpSocket() {
   if (block_ == nullptr) return;
+  static_cast<Loop*>(block_->handle.loop->data)->check_owner();
   send_held();
   block_->owner = nullptr;
   uv_close(reinterpret_cast<uv_handle_t*>(&block_->handle),
@@ -115,6 +117,7 @@ void UdpSocket::Block::receive(ssize_t count, const uv_buf_t* data, const sockad
 }
 
 bool UdpSocket::send(const Address& to, ByteView data) {
+  static_cast<Loop*>(block_->handle.loop->data)->check_owner();
   const bool holds = block_->in_batch && !raw_ && data.size() <= kHeldBytesMax;
   if (!holds || block_->held_count == kBatchMax) send_held();
   if (!holds) return send_now(to, data);
@@ -128,8 +131,8 @@ bool UdpSocket::send(const Address& to, ByteView data) {
 void UdpSocket::send_held() {
   const std::size_t count = std::exchange(block_->held_count, 0);
   if (count == 0) return;
-  std::array<SocketName, kBatchMax> names;
-  std::array<iovec, kBatchMax> pieces;
+  MESH_UNINITIALIZED std::array<SocketName, kBatchMax> names;
+  MESH_UNINITIALIZED std::array<iovec, kBatchMax> pieces;
   std::array<mmsghdr, kBatchMax> messages{};
   for (std::size_t i = 0; i < count; ++i) {
     auto& [to, data] = block_->held[i];

@@ -1,4 +1,5 @@
 #include "net/tls/acme.h"
+#include "net/loop/callback_scope.h"
 #include "net/tls/handshake.h"
 
 #include <algorithm>
@@ -32,7 +33,6 @@ class TlsHandshake::Operation final : StreamObserver {
     timer_.start_at(deadline != kNever ? deadline : loop_.now() + kHandshakeTimeMax);
   }
   ~Operation() override {
-    *self_ = nullptr;
     if (id_ != 0) pool_->leave(id_);
   }
 
@@ -107,7 +107,7 @@ class TlsHandshake::Operation final : StreamObserver {
   std::size_t bytes_in_ = 0;
   Bytes early_;                   // the front of a hello; then what came during the first step or the wait for it, for the second
   std::optional<Error> refusal_;  // told to the peer by an alert; waiting for it to go
-  std::shared_ptr<Operation*> self_ = std::make_shared<Operation*>(this);  // null inside once this is gone
+  CallbackScope callbacks_;
 };
 
 // Until the first step is done the stream is read on: a peer that gives up is noticed before anything is spent on it.
@@ -117,9 +117,9 @@ void TlsHandshake::Operation::enter(HandshakeSide side, Options options, Bytes i
   entered_at_ = loop_.now();
   stepping_ = true;
   // A step's answer comes back through the loop, which may be gone by then, and so may this.
-  auto on_answer = [loop = loop_.ref(), self = self_](Answer answer, Bytes out) {
-    (void)loop.post([self, answer, out = std::move(out)]() mutable {
-      if (*self != nullptr) (*self)->stepped(answer, std::move(out));
+  auto on_answer = [this, loop = loop_.ref(), alive = callbacks_.watch()](Answer answer, Bytes out) {
+    (void)loop.post([this, alive, answer, out = std::move(out)]() mutable {
+      if (alive()) stepped(answer, std::move(out));
     });
   };
   handshake_ = std::make_shared<PooledHandshake>(
@@ -211,8 +211,8 @@ void TlsHandshake::Operation::reconnect(TlsClientOptions options) {
 
 void TlsHandshake::Operation::succeed(Bytes out) {
   timer_.stop();
-  id_ = 0;           // the pool knows it no more: leaving would wake a thread for nothing
-  *self_ = nullptr;  // a pool that has ended during the last step says so, too
+  id_ = 0;              // the pool knows it no more: leaving would wake a thread for nothing
+  callbacks_.cancel();  // a pool that has ended during the last step says so, too
   auto stream = std::make_unique<TlsStream>(std::move(stream_), handshake_->session->take_session(),
                                             handshake_->session->take_rest(), std::move(out));
   handshake_.reset();
@@ -262,9 +262,7 @@ void TlsHandshake::Operation::on_timer() {
 }
 
 void TlsHandshake::Operation::fail_later(Error failure) {
-  loop_.defer([self = self_, failure = std::move(failure)]() mutable {
-    if (*self != nullptr) (*self)->fail(std::move(failure));
-  });
+  loop_.defer(callbacks_.bind([this, failure = std::move(failure)]() mutable { fail(std::move(failure)); }));
 }
 
 void TlsHandshake::Operation::fail(Error failure) {
@@ -273,7 +271,7 @@ void TlsHandshake::Operation::fail(Error failure) {
   stream_.reset();
   if (id_ != 0) pool_->leave(std::exchange(id_, 0));
   handshake_.reset();
-  *self_ = nullptr;  // a step on its way finds nobody
+  callbacks_.cancel();  // a step on its way finds nobody
   OnDone on_done = std::move(on_done_);
   on_done(std::move(failure).context("TLS handshake with {}", remote_));
 }

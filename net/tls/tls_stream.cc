@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/loop.h"
 #include "net/tls/record.h"
 #include "net/tls/session.h"
@@ -106,8 +107,6 @@ struct TlsStream::Parts final : StreamObserver {
   }
   ~Parts() override {
     if (!unsent.empty() && !failed) send({});
-    if (gone != nullptr) *gone = true;
-    if (pump_token) *pump_token = nullptr;
   }
 
   void on_data(ByteView data) override { feed(data); }
@@ -157,9 +156,9 @@ struct TlsStream::Parts final : StreamObserver {
   Bytes backlog;  // encrypted: before reading begins what came with the handshake, else the front of a record
   Bytes unsent;   // of the handshake
   std::unique_ptr<const Negotiated> negotiated;  // null: forgotten
-  bool* gone = nullptr;  // set by the destructor, for the call in progress
-  std::shared_ptr<Parts*> pump_token;
+  CallbackScope callbacks;
   const bool dialled;
+  bool pump_scheduled = false;
   bool reading = false;
   bool started = false;     // the handshake's rest has been read
   const bool bare_end;      // an end without it counts
@@ -185,11 +184,8 @@ void TlsStream::Parts::resume() {
 
 // What waits here already is delivered by the loop's next turn, never from inside a call.
 void TlsStream::Parts::schedule_pump() {
-  if (pump_token) return;
-  pump_token = std::make_shared<Parts*>(this);
-  below->loop().defer([token = pump_token] {
-    if (*token != nullptr) (*token)->pump();
-  });
+  if (std::exchange(pump_scheduled, true)) return;
+  below->loop().defer(callbacks.bind([this] { pump(); }));
 }
 
 void TlsStream::Parts::pause() {
@@ -199,7 +195,8 @@ void TlsStream::Parts::pause() {
 }
 
 void TlsStream::Parts::pump() {
-  pump_token.reset();
+  pump_scheduled = false;
+  callbacks.cancel();  // an idle stream keeps no token
   if (failed) return;
   if (!unsent.empty()) send({});
   if (writer.exhausted()) return fail(error(Code::Overloaded, "too many records under one key"), std::nullopt);
@@ -212,12 +209,10 @@ void TlsStream::Parts::pump() {
   if (!reading) return;
   if (end_came) return deliver_end();
   if (!std::exchange(started, true)) {
-    bool destroyed = false;
-    gone = &destroyed;
+    const CallbackScope::StackWatch alive(callbacks);
     const Bytes early = std::exchange(backlog, {});
     feed(early);
-    if (destroyed) return;
-    gone = nullptr;
+    if (!alive()) return;
   }
   if (reading && started && !failed && !end_came) below->resume_reading();
 }
@@ -229,14 +224,9 @@ void TlsStream::Parts::feed(ByteView input) {
   std::size_t plain = open_partial(input, out);
   plain += open_all(input, out + plain);
   if (marker_came) backlog.assign(input);  // read after end_stream()
-  bool destroyed = false;
-  bool* const outer = std::exchange(gone, &destroyed);
+  const CallbackScope::StackWatch alive(callbacks);
   if (plain != 0) observer->on_data(ByteView(out, plain));
-  if (destroyed) {
-    if (outer != nullptr) *outer = true;
-    return;
-  }
-  gone = outer;
+  if (!alive()) return;
   if (failed) return;  // the observer has reset the stream
   if (reader_failed) return fail(reader.failure(), reader.alert());
   if (end_came) {

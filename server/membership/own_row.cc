@@ -9,9 +9,9 @@ namespace mesh::server {
 
 class OwnRow::Sink final : public net::RpcReplySink {
  public:
-  explicit Sink(OwnRow& row) : row_(row), alive_(row.alive_) {}
+  explicit Sink(OwnRow& row) : row_(row), alive_(row.callbacks_.watch()) {}
   void finish(Result<Bytes> result) override {
-    if (alive_.expired()) return;
+    if (!alive_()) return;
     row_.under_way_ = false;
     const Status told = status_of(result);
     if (told.ok()) LOG_INFO("published this server's address to the cluster", {"address", row_.address_});
@@ -21,7 +21,7 @@ class OwnRow::Sink final : public net::RpcReplySink {
 
  private:
   OwnRow& row_;
-  std::weak_ptr<char> alive_;
+  net::CallbackScope::Watch alive_;
 };
 
 OwnRow::OwnRow(ServiceParts parts, net::RpcServer& rpc, std::string address, std::uint64_t seed)

@@ -8,6 +8,7 @@
 #include <string>
 
 #include "base/rng.h"
+#include "net/loop/callback_scope.h"
 #include "net/loop/timer.h"
 #include "server/rpc/service_parts.h"
 
@@ -32,7 +33,7 @@ class OwnRow final : public Service {
   std::string address_;
   Rng rng_;
   bool under_way_ = false;
-  std::shared_ptr<char> alive_ = std::make_shared<char>();
+  net::CallbackScope callbacks_;
   net::Timer timer_;
 };
 

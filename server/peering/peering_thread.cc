@@ -256,7 +256,7 @@ Result<std::unique_ptr<PeeringThread>> PeeringThread::start(net::Loop& raft_loop
   self->worker_ = std::make_unique<Worker>(
       PeeringContext{*self->loop_, self->pool_, raft, std::move(methods), metrics, {}}, self->next_view_);
   self->channel_ = self->worker_->listener().connect(raft_loop);
-  MESH_TRY(thread, Thread::start("peering", [own = self->loop_.get()] { own->run(); }));
+  MESH_TRY(thread, self->loop_->start_thread());
   self->thread_ = std::move(thread);
   return self;
 }

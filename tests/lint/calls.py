@@ -99,6 +99,9 @@ BANNED = [
      outside_base, "threads and locks stay in base/: Thread, Mailbox, Monitor"),
     (re.compile(r"\.detach\s*\(\s*\)"), anywhere, "detached threads: a Thread has an owner that joins it"),
     (re.compile(r"\w = (Bytes|std::string)\(\);"), in_product, "this keeps the memory: free_bytes(), or clear() if that is meant"),
+    (re.compile(r"\bmake_shared<[\w:]+\s*\*>\s*\(this\)|\bweak_ptr<(bool|char)>|"
+                r"\b(shared_ptr<(bool|char)>|bool\s*\*)\s*(alive|destroyed|gone)_?\b"),
+     lambda path: in_product(path) and path != "net/loop/callback_scope.h", "a private lifetime token: use net::CallbackScope"),
     (re.compile(r"\bco_(await|return|yield)\b"), anywhere, "coroutines: GCC 12 destroys temporaries twice"),
     (re.compile(r"\bstd::(cout|cerr|clog)\b"), in_product, "streams: log, or fmt::print in cli/"),
     (re.compile(r"\b(is_peer_key|is_node_source|(ServiceKey|RuleSource)::parse|kPeerPrefix|kNodeSourcePrefix)\b"),

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "base/os/thread.h"
 #include "net/loop/timer.h"
 
 namespace mesh::sim {
@@ -62,6 +63,7 @@ Loop::~Loop() {
 
 MonoTime Loop::now() const { return handles_->process.now(); }
 bool Loop::on_thread() const { return true; }
+bool Loop::is_owner() const { return true; }
 
 void Loop::defer(UniqueFunction<void()> fn) {
   if (deferred_.empty()) post([this] { run_deferred(); });
@@ -81,6 +83,7 @@ void Loop::run_deferred() {
 uv_loop_s* Loop::raw() { return reinterpret_cast<uv_loop_s*>(&handles_->process); }
 
 void Loop::run() { CHECK(false, "a simulated loop is run by the event queue"); }
+Result<Thread> Loop::start_thread() { CHECK(false, "a simulated loop has no thread"); }
 void Loop::stop() { run(); }
 bool Loop::run_until(UniqueFunction<bool()>, Duration) {
   run();

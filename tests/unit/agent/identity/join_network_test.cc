@@ -2,7 +2,6 @@
 #include "agent/identity/join.h"
 
 #include "base/os/file.h"
-#include "base/mailbox.h"
 #include "base/os/thread.h"
 #include "model/rpc/protocol.h"
 #include "net/loop/loop.h"
@@ -28,10 +27,8 @@ class JoinServer {
     rpc_.handle({model::kJoinPath}, [this](net::RpcRequest request, net::RpcReply reply) {
       reply.finish(admit(request));
     });
-    thread_ = Thread("join-server", [this, name, identity = *identity, trust = *trust] { serve(name, identity, trust); });
-    std::vector<std::string> address;
-    REQUIRE(address_.wait(address));
-    server = address[0];
+    listen(name, *identity, *trust);
+    thread_ = loop_.start_thread().value();
   }
   ~JoinServer() {
     loop_.stop();
@@ -41,8 +38,8 @@ class JoinServer {
   std::string server;
 
  private:
-  void serve(const std::string& name, std::shared_ptr<const net::TlsIdentity> identity,
-             std::shared_ptr<const net::TrustBundle> trust) {
+  void listen(const std::string& name, std::shared_ptr<const net::TlsIdentity> identity,
+              std::shared_ptr<const net::TrustBundle> trust) {
     net::RpcTlsListenerOptions options;
     options.tls = [name, identity, trust] {
       net::TlsServerOptions tls;
@@ -59,8 +56,8 @@ class JoinServer {
     };
     auto listener = net::RpcTlsListener::listen(loop_, net::Endpoint(net::IpAddress::loopback(), 0), pool_, rpc_, options);
     REQUIRE(listener.ok());
-    (void)address_.push((*listener)->local().to_string());
-    loop_.run();
+    listener_ = std::move(*listener);
+    server = listener_->local().to_string();
   }
 
   Result<Bytes> admit(const net::RpcRequest& call) {
@@ -83,7 +80,7 @@ class JoinServer {
   net::HandshakePool pool_;
   net::RpcServer rpc_;
   net::Loop loop_{"join-server"};
-  Mailbox<std::string> address_{1};
+  std::unique_ptr<net::RpcTlsListener> listener_;
   Thread thread_;
 };
 

@@ -18,7 +18,7 @@ TEST_CASE("posted functions run on the loop's thread in order of arrival") {
   Loop loop("test");
   std::vector<int> order;
   bool on_thread = true;
-  Thread thread("loop", [&loop] { loop.run(); });
+  Thread thread = loop.start_thread().value();
   for (int n = 0; n < 100; ++n)
     loop.post([&order, &on_thread, &loop, n] {
       order.push_back(n);

@@ -149,7 +149,7 @@ struct TwoLoops : Ends {
     server_loop.post([this] { listener.reset(); });
   }
   void start() {
-    thread = Thread("server", [this] { server_loop.run(); });
+    thread = server_loop.start_thread().value();
   }
   void stop() {
     server_loop.post([this] {

@@ -449,8 +449,8 @@ TEST_CASE("workers on threads of their own serve while snapshots are published, 
   net::Loop* loops[] = {&a, &b};
   auto proxy = std::make_unique<Proxy>(loops, ProxyOptions{}, pool, proof, registry);
   REQUIRE(proxy->start().ok());
-  Thread on_a("worker-a", [&a] { a.run(); });
-  Thread on_b("worker-b", [&b] { b.run(); });
+  Thread on_a = a.start_thread().value();
+  Thread on_b = b.start_thread().value();
 
   ProxySnapshot next;
   next.node_id = model::NodeId("n");
