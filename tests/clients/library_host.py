@@ -3,12 +3,12 @@
 import contextlib
 import json
 import os
-import shutil
 import signal
 
 from control_groups import Slice, cgroup_root
 from family import AGENT, NODE, SECONDS_MAX, Family, becomes, same
 from harness import Daemon, as_user
+from mesh import Programs
 
 USER = 4001
 TCP_PORT = 8510
@@ -35,7 +35,7 @@ class LibraryHost(Family):
         os.chown(self.path("files"), USER, USER)
         self.socket = self.path("run", "workload.sock")
         self.env["SPIFFE_ENDPOINT_SOCKET"] = f"unix://{self.socket}"
-        self.ctl = self.install(os.path.join(self.build, "cli", "meshctl"))
+        self.ctl = Programs(self.build).meshctl
         config = {"node": NODE, "data_dir": self.path("data"), "run_dir": self.path("run"),
                   "bind": "127.0.0.1",
                   "library_mode": {"enabled": True, "port": TCP_PORT, "jwt_issuer": ISSUER}}
@@ -64,10 +64,6 @@ class LibraryHost(Family):
             if self.running:
                 same(self.running[0].stop(signal.SIGTERM, SECONDS_MAX), 0)
         return "the agent exits cleanly"
-
-    def install(self, path):
-        """The units' user may be unable to enter the source and build folders."""
-        return shutil.copy(path, self.folder)
 
     def inside(self, unit, *command):
         return self.groups[unit].inside([*as_user(USER), *command])

@@ -18,7 +18,7 @@ PEER = "127.0.0.2"
 
 class SpiffeGrpc(LibraryHost):
     def version(self):
-        self.client = [PYTHON, self.install(os.path.join(SOURCES, "client.py"))]
+        self.client = [PYTHON, os.path.join(SOURCES, "client.py")]
         return "grpcio " + self.package_version("python3-grpcio")
 
     def call(self, unit, *words, target=None):
@@ -98,7 +98,7 @@ class Spiffe(LibraryHost):
                                          "direct_port": DIRECT_PORT, "process": {"user": "4002"}}]
 
     def version(self):
-        self.app = self.install(fetched("spiffe-app"))
+        self.app = fetched("spiffe-app")
         return "go-spiffe " + Path(FETCHED, "go-spiffe", "version").read_text()
 
     def identifies_units(self):

@@ -11,7 +11,6 @@ import json
 import os
 import re
 import select
-import shutil
 import signal
 import socket
 import stat
@@ -25,6 +24,7 @@ from harness import PYTHON, Daemon, Steps, as_user, expect, run, wait_until, wai
 from hosts import Network
 from manager import Adopted, Manager, become_subreaper
 from mesh import ECHO, MeshHost, Programs, end
+from program_copies import copy_program
 from unit_privileges import as_unit
 
 BURST = """
@@ -103,7 +103,7 @@ class Base:
     def __init__(self, network, cleanup):
         self.cleanup = cleanup
         programs = Programs(sys.argv[1]).installed(os.path.join(network.folder, "bin"))
-        programs.netns = shutil.copy(programs.netns, network.folder)
+        programs.netns = copy_program(programs.netns, os.path.join(network.folder, "sbin"))
         self.server = MeshHost(network.hosts[0], programs)
         self.agent = MeshHost(network.hosts[1], programs, user="nobody")
         self.remote, self.local = self.server.host.inside([]), self.agent.host.inside([])

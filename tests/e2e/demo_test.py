@@ -12,6 +12,8 @@ import tempfile
 
 from harness import Http, Steps, as_user, expect, run, wait_until
 from mesh import Programs
+from program_copies import copy_program
+from shared_folders import share, with_shared_folders
 from transcript import ROOT
 
 
@@ -42,19 +44,20 @@ def keep_and_stop(tree, build, user):
 def unprivileged(build):
     if os.geteuid() == 0 and run([*as_user("nobody"), "true"], check=False)[0] != 0:
         return expect_one_host(keep_and_stop(ROOT, build, []), "root's capabilities")
-    with tempfile.TemporaryDirectory() as copy:  # another user may be unable to read the source tree
+    with tempfile.TemporaryDirectory() as copy:  # in a container, as_user() cannot share the checkout
         os.chmod(copy, 0o755)
         for folder in ("tests/e2e", "examples", "packaging", "scripts"):
             shutil.copytree(ROOT / folder, f"{copy}/{folder}")
         for name, target in vars(Programs(copy)).items():
-            os.makedirs(os.path.dirname(target), exist_ok=True)
-            shutil.copy(getattr(Programs(build), name), target)
+            copy_program(getattr(Programs(build), name), os.path.dirname(target))
         user = as_user("nobody" if os.geteuid() == 0 else None)
         expect_one_host(keep_and_stop(copy, copy, user), "root")
 
 
 def container(build):
-    output = keep_and_stop(ROOT, build, ["setpriv", "--bounding-set=-all", "--inh-caps=-all"])
+    share(build)
+    user = [*with_shared_folders(owner=0), "setpriv", "--bounding-set=-all", "--inh-caps=-all"]
+    output = keep_and_stop(ROOT, build, user)
     expect_one_host(output, "root's capabilities")
 
 

@@ -19,6 +19,7 @@ import urllib.parse
 
 from deadlines import TIME_SCALE, dig_timeout, scaled, scaled_wait
 from processes import Process, audit, run_process
+from shared_folders import with_shared_folders
 
 READY_SECONDS_MAX = 10.0
 PAUSE_MIN, PAUSE_MAX = 0.01, 0.25  # seconds between the probes of a wait
@@ -50,10 +51,12 @@ def need_node_modules():
 
 def as_user(user):
     """Words before a command that make it run as this user, in a folder that every user may enter; None: as it is. A number need not
-    be a user of this machine."""
-    if isinstance(user, int):
-        return ["env", "--chdir=/", "setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups"]
-    return ["env", "--chdir=/", "setpriv", f"--reuid={user}", f"--regid={pwd.getpwnam(user).pw_gid}", "--init-groups"] if user else []
+    be a user of this machine. The user can reach the checkout and the build folders, wherever they are."""
+    if user is None:
+        return []
+    groups = [f"--regid={user}", "--clear-groups"] if isinstance(user, int) else [f"--regid={pwd.getpwnam(user).pw_gid}", "--init-groups"]
+    shared = [] if user in (0, "root") else with_shared_folders()
+    return [*shared, "env", "--chdir=/", "setpriv", f"--reuid={user}", *groups]
 
 
 def wait_until(what, probe, seconds=5.0, pause=None, tolerate=()):

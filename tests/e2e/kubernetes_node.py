@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import shutil
 import signal
 import subprocess
 from pathlib import Path
@@ -12,6 +11,7 @@ from harness import PYTHON, Failed, expect, run, waiter
 from kubernetes_api import PLUGIN_TOKEN, PORT, WATCH_TOKEN, metadata
 from mesh import MeshHost
 from processes import Process
+from program_copies import copy_program
 
 NETWORK = {"cniVersion": "1.0.0", "name": "pods", "plugins": [{"type": "ptp"}]}
 YAML_TO_JSON = "import json, sys, yaml; print(json.dumps(list(yaml.safe_load_all(sys.argv[1]))))"
@@ -29,13 +29,8 @@ def parse_yaml(text):
 
 def install(programs, folder):
     """As in the image, meshd is next to meshd-netns, where any user can run it. Returns the latter."""
-    os.mkdir(folder)
-    for program in (programs.meshd, programs.netns):
-        try:
-            os.link(program, f"{folder}/{os.path.basename(program)}")
-        except OSError:
-            shutil.copy(program, folder)
-    return f"{folder}/meshd-netns"
+    copy_program(programs.meshd, folder)
+    return copy_program(programs.netns, folder)
 
 
 class Node(MeshHost):

@@ -6,7 +6,6 @@ socket, DNS through its ordinary resolver.
 
 import json
 import os
-import shutil
 import signal
 import socket
 import sys
@@ -15,6 +14,8 @@ import threading
 from deadlines import curl_timeout, dig_timeout, scaled
 from harness import Failed, Http, Steps, expect, wait_until
 from hosts import Network
+from program_copies import copy_program
+from shared_folders import share
 from unit_privileges import AS_UNIT
 
 CONFIG = """node: {name}
@@ -48,13 +49,15 @@ class Programs:
         self.steer = os.path.join(build, "daemon", "steer", "meshd-steer")
         self.server = os.path.join(build, "daemon", "meshd-server")
         self.netns = os.path.join(build, "daemon", "netns", "meshd-netns")
+        share(build)
+        share(os.path.join(os.path.realpath(self.meshd), "..", ".."))  # the programs may be links into an unpacked package
 
     def installed(self, folder):
         """Copies in one folder that every user may enter, as an installation has them."""
         os.makedirs(folder)
         os.chmod(folder, 0o755)
         for name in ("meshd", "meshctl", "steer", "server"):
-            setattr(self, name, shutil.copy(getattr(self, name), folder))
+            setattr(self, name, copy_program(getattr(self, name), folder))
         return self
 
 

@@ -18,6 +18,7 @@ import tempfile
 
 from harness import Steps, as_user, expect, run
 from mesh import Programs
+from program_copies import bundled_libraries
 from transcript import QUICKSTART, ROOT, Command, Shell, read_commands
 
 RELEASE = "meshd-0-1-linux-any"
@@ -164,6 +165,8 @@ def pack(build, archive):
     with tarfile.open(archive, "w:gz", compresslevel=0, dereference=True) as tar:
         for program in (programs.meshctl, programs.meshd, programs.server, programs.steer):
             tar.add(program, f"{RELEASE}/{paths[os.path.basename(program)]}")
+        if bundled_libraries(programs.meshd).is_dir():
+            tar.add(bundled_libraries(programs.meshd), f"{RELEASE}/usr/lib/meshd")
         tar.add(ROOT / "examples", f"{RELEASE}/{EXAMPLES}")
 
 

@@ -198,7 +198,7 @@ class ResourceLimits(Lab):
 
     def task_limit_fails_the_start(self):
         """Root is exempt from the limit, so this uses a user that has no other process."""
-        programs = Programs(sys.argv[1]).installed(self.a.host.path("bin"))
+        programs = Programs(sys.argv[1])
         for tasks in (1, 3, 5, 7):
             status, _, err = self.a.host.run(
                 ["env", "ASAN_OPTIONS=detect_leaks=0", "prlimit", f"--nproc={tasks}", programs.meshd, "dev",
@@ -208,8 +208,8 @@ class ResourceLimits(Lab):
     def script_check_keeps_its_status(self):
         """With no free task the script cannot start, and with one it cannot fork."""
         host, user = self.a.host, 61988
-        programs = Programs(sys.argv[1]).installed(host.path("script-bin"))
-        config = Path(programs.meshd).with_name("scripts.json")
+        programs = Programs(sys.argv[1])
+        config = Path(host.path("scripts.json"))
         config.write_text('{"enable_script_checks": true}')
         daemon = host.start(["env", "ASAN_OPTIONS=detect_leaks=0", programs.meshd, "dev", "--consul-config",
                              str(config), "--http-port", "18500", "--dns-port", "0", "--rpc-port", "0",

@@ -20,7 +20,8 @@ import threading
 import time
 
 import processes
-from harness import Failed, Steps, expect, run, waiter
+from harness import Failed, Steps, as_user, expect, run, waiter
+from shared_folders import share
 from unit_privileges import AS_UNIT
 
 AGENT_UID = 65534
@@ -101,8 +102,7 @@ class Host:
         return process
 
     def agent(self, listeners=3):
-        words = ["setpriv", "--reuid", str(AGENT_UID), "--regid", str(AGENT_UID), "--clear-groups", self.steer_agent,
-                 self.socket, str(listeners)]
+        words = [*as_user(AGENT_UID), self.steer_agent, self.socket, str(listeners)]
         return self.start(words, "agent")
 
     def steered_agent(self, mode="sk_lookup"):
@@ -517,6 +517,7 @@ def main():
         os.environ["STEER_TEST_NAMESPACE"] = "own"
         os.execvp("unshare", ["unshare", "--mount", "--propagation", "private", sys.executable, *sys.argv])
     programs = [os.path.abspath(path) for path in sys.argv[1:3]]
+    share(os.path.dirname(programs[1]))
     steps = Steps()
     with tempfile.TemporaryDirectory(prefix="steer") as folder:
         os.chmod(folder, 0o755)

@@ -72,7 +72,7 @@ class DevSteps:
                 "meshctl explain shop web"]
 
     def start(self):
-        user = USER if os.geteuid() == 0 and run([*as_user(USER), "true"], check=False)[0] == 0 else None
+        user = USER if os.geteuid() == 0 and run([*as_user(USER), "test", "-x", self.programs.server], check=False)[0] == 0 else None
         self.dev = DevDaemon(self.programs.meshd, os.path.join(self.folder, "meshd.log"), user=user)
         status, _, _ = self.dev.http.call("GET", "/v1/status/leader")
         expect(status == 200, f"status/leader gave {status}")
