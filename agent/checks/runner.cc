@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/os/resources.h"
 #include "base/os/thread.h"
+#include "base/telemetry/log.h"
 #include "base/text/message_decoder.h"
 #include "base/text/time_text.h"
 #include "net/loop/loop.h"
@@ -62,6 +63,13 @@ Duration run_time_of(const model::CheckDefinition& definition) {
   return std::min(wanted, kCheckRunTimeMax);
 }
 
+// Consul raises a short time to deregistration, and its clients rely on that. The stored definition stays as it was registered.
+model::CheckDefinition with_consul_minimum(model::CheckDefinition definition, Source source) {
+  if (source == Source::Api && definition.deregister_after != Duration{})
+    definition.deregister_after = std::max(definition.deregister_after, model::kDeregisterAfterMin);
+  return definition;
+}
+
 }  // namespace
 
 // One check: idle until its timer, then perhaps waiting for a turn, then running, then idle again. A TTL check is only
@@ -72,7 +80,7 @@ class CheckRunner::Scheduled {
       : runner_(runner),
         definition_(check.definition),
         source_(check.source),
-        status_(check.definition, check.row.status, runner.loop_.now()),
+        status_(with_consul_minimum(check.definition, check.source), check.row.status, runner.loop_.now()),
         timer_(runner.loop_, [this] { is_ttl() ? ttl_missed() : runner_.due(*this); }),
         expiry_(runner.loop_, [this] { expired(); }) {
     start();
@@ -94,6 +102,7 @@ class CheckRunner::Scheduled {
 
  private:
   void start();
+  void schedule_first_run();
   void ttl_missed();
   void finished(const CheckResult& result);
   void expired();
@@ -108,6 +117,8 @@ class CheckRunner::Scheduled {
   Source source_;
   StatusCore status_;
   MonoTime started_{};  // the last run
+  MonoTime result_at_{};  // of the last run that counted
+  std::optional<MonoTime> first_regular_run_;  // set until the early run has finished
   // A pause excuses each timeout only once, so that an agent that stalls all the time still reports failures.
   bool result_excused_ = false;
   bool expiry_excused_ = false;
@@ -117,23 +128,40 @@ class CheckRunner::Scheduled {
 };
 
 void CheckRunner::Scheduled::start() {
-  timer_.start_after(is_ttl() ? definition_.ttl : runner_.rng_.between(Duration{}, interval_of(definition_)));
+  if (with_consul_minimum(definition_, source_).deregister_after != definition_.deregister_after)
+    LOG_WARN("DeregisterCriticalServiceAfter is raised to the minimum, as in Consul", {"check", definition_.check_id}, {"minimum", model::kDeregisterAfterMin});
+  is_ttl() ? timer_.start_after(definition_.ttl) : schedule_first_run();
   watch_expiry();
+}
+
+// An early run could only take traffic away from an instance that has it, perhaps because the application or the proxy is still
+// opening its port. It would also shorten the probation that success_before_passing asks for.
+void CheckRunner::Scheduled::schedule_first_run() {
+  timer_.start_after(runner_.rng_.between(Duration{}, interval_of(definition_)));
+  first_regular_run_.reset();
+  const MonoTime early = std::max(runner_.loop_.now(), runner_.next_early_run_);
+  if (status_.status() != model::CheckStatus::Critical || definition_.success_before_passing > 1 || early >= timer_.deadline()) return;
+  runner_.next_early_run_ = early + kEarlyRunSpacing;
+  first_regular_run_ = timer_.deadline();
+  timer_.start_at(early);
 }
 
 void CheckRunner::Scheduled::update(MonoTime now, const LocalCheck& check) {
   status_.set_status(now, check.row.status);
-  source_ = check.source;
-  if (check.definition == definition_) return watch_expiry();
+  if (check.definition == definition_ && check.source == source_) return watch_expiry();
   stop();
+  source_ = check.source;
   definition_ = check.definition;
-  status_.redefine(definition_);
+  status_.redefine(with_consul_minimum(definition_, source_));
   start();
 }
 
 void CheckRunner::Scheduled::restart_ttl() {
   result_excused_ = false;
-  if (is_ttl()) timer_.start_after(definition_.ttl);
+  if (!is_ttl()) return;
+  timer_.start_after(definition_.ttl);
+  status_.confirm(runner_.loop_.now());
+  watch_expiry();
 }
 
 // Cancels what is under way and gives its place to another check.
@@ -158,6 +186,7 @@ bool CheckRunner::Scheduled::postponed_by_pause(net::Timer& timer, Duration grac
 void CheckRunner::Scheduled::ttl_missed() {
   if (postponed_by_pause(timer_, std::min(definition_.ttl, net::kPauseGrace), result_excused_)) return;
   ++runner_.counts_.ttl_missed_total;
+  status_.confirm(runner_.loop_.now());
   status_.set_status(runner_.loop_.now(), model::CheckStatus::Critical);
   watch_expiry();
   runner_.options_.on_result(definition_.check_id, model::CheckStatus::Critical,
@@ -172,7 +201,7 @@ void CheckRunner::Scheduled::run() {
 void CheckRunner::Scheduled::finished(const CheckResult& result) {
   const MonoTime now = runner_.loop_.now();
   runner_.loop_.destroy_later(std::move(run_));
-  timer_.start_at(next_run_at(started_, interval_of(definition_)));
+  timer_.start_at(std::exchange(first_regular_run_, std::nullopt).value_or(next_run_at(started_, interval_of(definition_))));
   const bool timed_out = result.status == model::CheckStatus::Critical && now - started_ >= run_time_of(definition_);
   result_excused_ = timed_out && !result_excused_ && runner_.pauses_.resumed_at() > started_;
   if (result_excused_) {
@@ -187,6 +216,7 @@ void CheckRunner::Scheduled::finished(const CheckResult& result) {
                                       descriptors ? "not checked: the agent is at its file descriptor limit"
                                                   : "not checked: the agent is at its task limit; raise TasksMax in the systemd unit, or ulimit -u");
   }
+  result_at_ = now;
   ++runner_.counts_.runs_total;
   if (result.status == model::CheckStatus::Critical) ++runner_.counts_.failures_total;
   runner_.run_ended();
@@ -205,9 +235,13 @@ void CheckRunner::Scheduled::finished(const CheckResult& result) {
 }
 
 void CheckRunner::Scheduled::expired() {
+  if (!is_ttl() && result_at_ < status_.expires_at()) {
+    run_soon();  // the application may have recovered since the last run; another failure leads back here
+    return;
+  }
   if (postponed_by_pause(expiry_, net::kPauseGrace, expiry_excused_)) return;
   ++runner_.counts_.services_expired_total;
-  runner_.options_.on_expired(definition_);
+  runner_.options_.on_expired(with_consul_minimum(definition_, source_));
 }
 
 Status check_script(const model::CheckDefinition& definition, Source source, model::ScriptChecks allowed) {

@@ -1,9 +1,10 @@
 // Runs the health checks of this node and reports what they find.
 //
 // A check runs first after a random share of its interval (so that the checks of a host do not all run at
-// once), then an interval after each start. Runs never overlap: one that outlasts the interval delays the next. A TTL check
-// becomes critical when nobody reports in time. A check of a service that has been critical for deregister_after is
-// told to on_expired.
+// once), then an interval after each start. A critical check also gets an early run, so that a healthy instance does not wait
+// for traffic. Runs never overlap: one that outlasts the interval delays the next. A TTL check
+// becomes critical when nobody reports in time. A check of a service that has been critical for deregister_after, and
+// then fails once more, is told to on_expired.
 //
 // Thread: the agent loop. Callbacks come from timers and sockets, never from inside a call to the runner; they may call
 // update(), and may not destroy the runner.
@@ -42,6 +43,7 @@ namespace mesh::agent {
 
 inline constexpr std::size_t kCheckRunsMax = 256;
 inline constexpr Duration kCheckRunTimeMax = minutes(5);
+inline constexpr Duration kEarlyRunSpacing = milliseconds(10);  // between the early runs of checks that start together
 inline constexpr Duration kRecheckTimeMax = seconds(20);  // less than a relayed request may take
 inline constexpr std::size_t kRechecksMax = 64;
 
@@ -125,6 +127,7 @@ class CheckRunner {
   Killed killed_;
   CheckCounts counts_;
   std::size_t active_ = 0;
+  MonoTime next_early_run_{};
   std::deque<Scheduled*> waiting_;
   std::deque<Recheck> rechecks_;  // oldest first
   net::Timer recheck_timer_{loop_, [this] { finish_rechecks(); }};

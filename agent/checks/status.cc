@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <utility>
 
 namespace mesh::agent {
 
@@ -31,7 +32,8 @@ StatusCore::Rules StatusCore::rules_of(const model::CheckDefinition& definition)
           .deregister_after = definition.service_id.empty() ? Duration{} : definition.deregister_after,
           .falls = flap.off || definition.service_id.empty() ? 0 : flap.falls != 0 ? flap.falls : kFlapFallsDefault,
           .within = flap.within != Duration{} ? flap.within : kFlapWithinIntervals * interval_of(definition),
-          .hold = flap.hold != Duration{} ? flap.hold : kFlapHoldIntervals * interval_of(definition)};
+          .hold = flap.hold != Duration{} ? flap.hold : kFlapHoldIntervals * interval_of(definition),
+          .is_ttl = definition.ttl != Duration{}};
 }
 
 StatusCore::StatusCore(const model::CheckDefinition& definition, CheckStatus status, MonoTime now)
@@ -46,6 +48,7 @@ void StatusCore::redefine(const model::CheckDefinition& definition) {
 
 std::optional<CheckStatus> StatusCore::on_result(MonoTime now, CheckStatus result, const std::function<bool()>& may_hold) {
   if (result == CheckStatus::Critical) {
+    confirm(now);
     count_up(failures_);
     successes_ = 0;
   } else {
@@ -84,7 +87,12 @@ void StatusCore::set_status(MonoTime now, CheckStatus status) {
   status_ = status;
 }
 
+void StatusCore::confirm(MonoTime now) {
+  if (!std::exchange(confirmed_, true)) critical_since_ = now;
+}
+
 MonoTime StatusCore::expires_at() const {
+  if (rules_.is_ttl ? !confirmed_ : failures_ == 0) return kNever;
   if (status_ != CheckStatus::Critical || held_ || rules_.deregister_after == Duration{}) return kNever;
   return rules_.deregister_after >= kNever - critical_since_ ? kNever : critical_since_ + rules_.deregister_after;
 }

@@ -38,10 +38,12 @@ class StatusCore {
   [[nodiscard]] Duration hold() const { return rules_.hold; }
   // The status was set from elsewhere: a report of a TTL check, a registration with a status.
   void set_status(MonoTime now, model::CheckStatus status);
+  // A TTL check got a report or missed one, so its status is no longer just the initial or restored one.
+  void confirm(MonoTime now);
 
   [[nodiscard]] model::CheckStatus status() const { return status_; }
-  // When the check will have been critical for deregister_after; kNever if it is not critical, is only held so, belongs to no
-  // service or has no such time.
+  // When the check will have been critical for deregister_after, not counting the time before its first failure. kNever if it is
+  // not critical, its last run did not fail, or it belongs to no service or has no such time.
   [[nodiscard]] MonoTime expires_at() const;
 
  private:
@@ -52,6 +54,7 @@ class StatusCore {
     Duration deregister_after{};  // zero: never
     std::uint32_t falls = 0;      // zero: never held
     Duration within{}, hold{};
+    bool is_ttl = false;
   };
   static Rules rules_of(const model::CheckDefinition& definition);
   [[nodiscard]] std::optional<model::CheckStatus> judge(model::CheckStatus result) const;
@@ -66,6 +69,7 @@ class StatusCore {
   std::vector<MonoTime> falls_;  // the last ones, oldest first
   MonoTime held_until_{};
   bool held_ = false;
+  bool confirmed_ = false;  // by a failed run or confirm()
 };
 
 }  // namespace mesh::agent

@@ -22,7 +22,8 @@ constexpr mode_t kStoreFileMode = 0600;
 
 #define MESH_LOCAL_STORE_HEADER_FIELDS(F)                        \
   F(1, model::NodeId, node_id, "NodeID", "whose services")       \
-  F(2, WallTime, saved_at, "SavedAt", "when it was written")
+  F(2, WallTime, saved_at, "SavedAt", "when it was written")     \
+  F(3, std::string, boot_id, "BootID", "empty if unknown")
 struct LocalStoreHeader {
   MESH_MESSAGE(LocalStoreHeader, MESH_LOCAL_STORE_HEADER_FIELDS)
 };
@@ -30,11 +31,17 @@ MESH_MESSAGE_TABLE(LocalStoreHeader, MESH_LOCAL_STORE_HEADER_FIELDS)
 
 constexpr RecordFileKind kStoreReserveKind{.magic = "meshlocr", .version = 1, .appendable = true};
 
-RecordFileWriter store_writer(const LocalState& local, WallTime saved_at) {
+std::string read_boot_id() {
+  const auto id = read_file("/proc/sys/kernel/random/boot_id", ByteCount{64});
+  return id.ok() ? *id : std::string();
+}
+
+RecordFileWriter store_writer(const LocalState& local, WallTime saved_at, std::string_view boot_id = {}) {
   RecordFileWriter writer(kStoreKind);
   LocalStoreHeader header;
   header.node_id = local.node().id;
   header.saved_at = saved_at;
+  header.boot_id = boot_id;
   writer.add(encode(header));
   return writer;
 }
@@ -56,6 +63,12 @@ LocalRecord service_record(const LocalService& service, bool with_sidecar) {
 // A TTL promises something for its time only; what the agent runs itself is found out anew within an interval.
 bool is_young(const model::CheckDefinition& check, Duration age) {
   return age >= Duration{} && age < (check.ttl != Duration{} ? check.ttl : kStoredStatusAgeMax);
+}
+
+// The time to deregistration has no bearing on a result, and an upgrade can raise it.
+bool tests_the_same(model::CheckDefinition a, const model::CheckDefinition& b) {
+  a.deregister_after = b.deregister_after;
+  return a == b;
 }
 
 class Restorer {
@@ -121,7 +134,10 @@ class Restorer {
   // A check that is another one now, or gone, starts anew.
   void set_status(const LocalRecord& record) {
     const LocalCheck* check = local_.checks().find(record.check->check_id);
-    if (check == nullptr || check->definition != *record.check) return;
+    if (check == nullptr || !tests_the_same(check->definition, *record.check)) return;
+    // The process that passed the check did not survive the reboot.
+    const bool is_run = check->row.type != "ttl" && check->row.type != "alias";
+    if (stored_.from_earlier_boot && is_run && record.status != model::CheckStatus::Critical) return;
     (void)local_.report_check(record.check->check_id, record.status, record.output);
     if (record.reported_at) local_.note_report(record.check->check_id, *record.reported_at + age_);  // nobody could report meanwhile
   }
@@ -174,7 +190,7 @@ class LocalStore::Files {
 
   Written write(const LocalState& local) {
     write_draining(local);  // first, so that a crash leaves a service in at least one of the files
-    const Bytes bytes = encode_local_store(local, wall_now());
+    const Bytes bytes = encode_local_store(local, wall_now(), boot_id_);
     if (bytes.size() > kLocalStoreBytesMax)
       return {error(Code::Overloaded, "this node's services take {} MiB; the storage limit is {}", bytes.size() >> 20,
                     kLocalStoreBytesMax >> 20)};
@@ -215,6 +231,7 @@ class LocalStore::Files {
     return written;
   }
 
+  const std::string boot_id_ = read_boot_id();
   std::string directory_;
   std::string path_;
   std::string draining_path_;
@@ -225,8 +242,8 @@ class LocalStore::Files {
   bool has_copy_ = false;  // the newest slot may hold one
 };
 
-Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
-  RecordFileWriter writer = store_writer(local, saved_at);
+Bytes encode_local_store(const LocalState& local, WallTime saved_at, std::string_view boot_id) {
+  RecordFileWriter writer = store_writer(local, saved_at, boot_id);
   for (const auto& [id, service] : local.services()) {
     if (service.source == Source::File && service.claims != ClaimRecord{})
       writer.add(encode(LocalRecord{.claims = service.claims, .configured_id = id}));
@@ -245,7 +262,7 @@ Bytes encode_local_store(const LocalState& local, WallTime saved_at) {
   return writer.finish();
 }
 
-Result<StoredLocal> parse_local_store(ByteView file, const model::NodeId& node_id) {
+Result<StoredLocal> parse_local_store(ByteView file, const model::NodeId& node_id, std::string_view boot_id) {
   MESH_TRY(reader, RecordFileReader::open(kStoreKind, file));
   MESH_TRY(first, reader.next());
   if (!first) return error(Code::Corrupt, "the header is missing");
@@ -253,6 +270,7 @@ Result<StoredLocal> parse_local_store(ByteView file, const model::NodeId& node_i
   if (header.node_id != node_id)
     return error(Code::Precondition, "the file belongs to node {}, but this is node {}", header.node_id.text(), node_id.text());
   StoredLocal stored{.saved_at = header.saved_at, .records = {}};
+  stored.from_earlier_boot = !header.boot_id.empty() && !boot_id.empty() && header.boot_id != boot_id;
   for (;;) {
     MESH_TRY(bytes, reader.next());
     if (!bytes) return stored;
@@ -283,7 +301,7 @@ LocalStore::LocalStore(net::Loop& loop, net::WorkQueue& disk, const std::string&
 std::optional<StoredLocal> LocalStore::load(const model::NodeId& node_id) {
   const auto bytes = files_->read();
   if (!bytes.ok() && bytes.error().code == Code::NotFound) return std::nullopt;
-  auto stored = bytes.ok() ? parse_local_store(*bytes, node_id) : Result<StoredLocal>(bytes.error());
+  auto stored = bytes.ok() ? parse_local_store(*bytes, node_id, read_boot_id()) : Result<StoredLocal>(bytes.error());
   if (stored.ok()) stored->draining = files_->read_draining(node_id);
   if (stored.ok()) return std::move(stored).value();
   LOG_WARN("cannot restore the services from the previous run; register them again", {"file", files_->path()},

@@ -15,6 +15,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "agent/state/local_state.h"
@@ -69,11 +70,13 @@ struct StoredLocal {
   WallTime saved_at{};
   std::vector<LocalRecord> records;
   std::vector<LocalRecord> draining{};  // deregistered services and sidecars of allocations
+  bool from_earlier_boot = false;
 };
 
-[[nodiscard]] Bytes encode_local_store(const LocalState& local, WallTime saved_at);
+// boot_id identifies the current boot of the host, and is empty if unknown.
+[[nodiscard]] Bytes encode_local_store(const LocalState& local, WallTime saved_at, std::string_view boot_id = {});
 // Errors: Corrupt, Unsupported (another layout), Precondition (of another node).
-[[nodiscard]] Result<StoredLocal> parse_local_store(ByteView file, const model::NodeId& node_id);
+[[nodiscard]] Result<StoredLocal> parse_local_store(ByteView file, const model::NodeId& node_id, std::string_view boot_id = {});
 // Reads one slot of the reserve. Errors: Corrupt, Unsupported, and those of the source.
 [[nodiscard]] Result<LocalStoreReserve> parse_store_reserve(RecordSource slot);
 

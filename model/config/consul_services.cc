@@ -21,23 +21,38 @@ bool is_empty_block(const YamlNode& node) {
   return node.kind != YamlNode::Kind::Scalar && node.entries.empty();
 }
 
-void raise_short_interval(YamlNode& check, TranslatedFile& file) {
-  YamlNode* interval = translated_field(check, "interval");
-  const auto duration = interval == nullptr ? std::nullopt : parse_duration(interval->scalar);
-  if (!duration || *duration <= Duration{} || *duration >= kCheckIntervalMin) return;
-  file.warnings.push_back(
-      YamlFinding{file.path, interval->mark, "interval is raised to 1s", "as in Consul"}.to_string());
-  interval->scalar = "1s";
+void raise_short_duration(YamlNode& check, std::string_view name, Duration below, Duration to,
+                          TranslatedFile& file) {
+  YamlNode* field = translated_field(check, name);
+  const auto duration = field == nullptr ? std::nullopt : parse_duration(field->scalar);
+  if (!duration || *duration <= Duration{} || *duration >= below) return;
+  field->scalar = format_duration(to);
+  const std::string what = fmt::format("{} is raised to {}", name, field->scalar);
+  file.warnings.push_back(YamlFinding{file.path, field->mark, what, "as in Consul"}.to_string());
+}
+
+void raise_short_durations(YamlNode& check, TranslatedFile& file) {
+  raise_short_duration(check, "interval", kCheckIntervalMin, seconds(1), file);
+  raise_short_duration(check, "deregister_critical_service_after", kDeregisterAfterMin, kDeregisterAfterMin,
+                       file);
+}
+
+void raise_durations_of_checks(YamlNode& owner, TranslatedFile& file) {
+  if (YamlNode* single = translated_field(owner, "check")) raise_short_durations(*single, file);
+  if (YamlNode* list = translated_field(owner, "checks"))
+    for (YamlNode& check : list->items) raise_short_durations(check, file);
 }
 
 void adjust_checks(YamlNode& owner, TranslatedFile& file) {
+  raise_durations_of_checks(owner, file);
+  if (YamlNode* connect = translated_field(owner, "connect"))
+    if (YamlNode* sidecar = translated_field(*connect, "sidecar_service"))
+      raise_durations_of_checks(*sidecar, file);
   YamlNode* single = translated_field(owner, "check");
-  if (single != nullptr) raise_short_interval(*single, file);
   if (YamlNode* list = translated_field(owner, "checks")) {
     // Default check IDs are numbered, and in a file Consul counts `check` last.
     if (single != nullptr) list->items.push_back(std::exchange(*single, {}));
     std::erase_if(list->items, is_empty_block);
-    for (YamlNode& check : list->items) raise_short_interval(check, file);
   }
   std::erase_if(owner.entries, [](const auto& one) {
     return same_spelling(one.name, "check") && is_empty_block(one.value);

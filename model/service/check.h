@@ -77,6 +77,7 @@ inline constexpr Duration kCheckTimeoutDefault = seconds(10);
 inline constexpr Duration kScriptTimeoutDefault = seconds(30);
 inline constexpr std::uint32_t kFlapFallsMax = 64;
 inline constexpr Duration kCheckIntervalMin = milliseconds(100);     // shorter ones are refused
+inline constexpr Duration kDeregisterAfterMin = minutes(1);           // Consul's; applies to the API and to Consul's files
 inline constexpr std::size_t kCheckIdMax = 512;                       // bytes
 inline constexpr std::size_t kCheckOutputMax = std::size_t{4} << 10;  // bytes kept of a check's output
 

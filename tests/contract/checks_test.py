@@ -167,8 +167,9 @@ DAMPING = [
 
 OTHERS = [
     story("a TTL runs out", check("ttl", TTL="100ms", Status="passing"), comes_to("ttl", "critical", Output=Text("TTL")), put("", "agent/check/deregister/ttl")),
-    story("a service that stays critical is deregistered", service("doomed", {"TTL": "1h", "DeregisterCriticalServiceAfter": "100ms"}),
-          soon(get("", "agent/services", {"doomed-1": ABSENT}))),
+    story("a short time to deregistration is raised", service("spared", {"TTL": "1h", "DeregisterCriticalServiceAfter": "1ms"}),
+          put("", "agent/check/fail/service:spared-1"), check("later", TTL="100ms", Status="passing"), comes_to("later", "critical"),
+          put("", "agent/check/pass/service:spared-1"), put("", "agent/check/deregister/later"), put("", "agent/service/deregister/spared-1")),
     story("an alias follows an instance", service("db", {"TTL": "1h"}), service("front", {"CheckID": "alias", "AliasService": "db-1"}),
           *[story(verb, put("", f"agent/check/{verb}/service:db-1"), comes_to("alias", status, Type="alias"))
             for verb, status in (("pass", "passing"), ("warn", "warning"), ("fail", "critical"), ("pass", "passing"))],

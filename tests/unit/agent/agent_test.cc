@@ -137,7 +137,7 @@ TEST_CASE("an allocation's sidecar is healthy while attached, and its service dr
 TEST_CASE("a service whose check has been critical for too long is deregistered") {
   Fixture f;
   model::CheckDefinition check;
-  check.ttl = seconds(60);
+  check.ttl = milliseconds(100);
   check.deregister_after = milliseconds(10);
   REQUIRE(f.agent.start({web_with(check)}).ok());
   EXPECT_EQ(f.view->local.services().size(), 1u);

@@ -64,8 +64,8 @@ struct Fixture {
     checks = {};
     runner.update(checks);
   }
-  void put(const model::CheckDefinition& definition, CheckStatus status = CheckStatus::Critical) {
-    LocalCheck check{.definition = definition, .row = {}};
+  void put(const model::CheckDefinition& definition, CheckStatus status = CheckStatus::Critical, Source source = Source::File) {
+    LocalCheck check{.definition = definition, .row = {}, .source = source};
     check.row.status = status;
     checks.set(definition.check_id, std::move(check));
     runner.update(checks);
@@ -215,14 +215,58 @@ TEST_CASE("runs above the limit wait their turn, and a check that is gone leaves
   EXPECT_EQ(f.runner.runs_active(), 0u);
 }
 
-TEST_CASE("the first runs of many checks are spread over the interval") {
+TEST_CASE("the first runs of passing checks are spread over the interval") {
   Fixture f;
   Target target(f.loop);
   // With an hour between runs and a seed that is fixed, none of them is due within this test.
-  for (int n = 0; n < 100; ++n) f.put(tcp_check(fmt::format("check-{}", n), target.where(), hours(1)));
+  for (int n = 0; n < 100; ++n) f.put(tcp_check(fmt::format("check-{}", n), target.where(), hours(1)), CheckStatus::Passing);
   net::settle(f.loop, 20);
   EXPECT_EQ(f.runner.counts().runs_total, 0u);
   EXPECT_EQ(f.runner.runs_active(), 0u);
+}
+
+model::CheckDefinition impatient_check(const std::string& service, std::string where) {
+  auto definition = tcp_check(service, std::move(where), hours(1'000));
+  definition.service_id = service;
+  definition.deregister_after = milliseconds(1);
+  return definition;
+}
+
+TEST_CASE("new checks run early but not together, and their healthy services stay") {
+  Fixture f;
+  Target target(f.loop);
+  const MonoTime start = f.loop.now();
+  for (int n = 0; n < 20; ++n) f.put(impatient_check(fmt::format("web-{}", n), target.where()));
+  REQUIRE(f.wait([&] { return f.reports.size() == 20; }));
+  EXPECT_GE(f.loop.now(), start + 19 * kEarlyRunSpacing);
+  EXPECT_EQ(f.runner.counts().failures_total, 0u);
+  EXPECT(f.expired_services.empty());
+}
+
+TEST_CASE("a service that has recovered since its last run is not deregistered") {
+  Fixture f;
+  const auto address = Target(f.loop).listener->local();
+  std::unique_ptr<net::StreamListener> listener;
+  f.on_report = [&] {
+    if (!listener) listener = net::StreamListener::listen(f.loop, address, {}, [](auto) {}).value();
+  };
+  f.put(impatient_check("web", address.to_string()));
+  REQUIRE(f.wait([&] { return f.reports.size() == 2; }));
+  EXPECT_EQ(f.reports[0].status, CheckStatus::Critical);
+  EXPECT_EQ(f.reports[1].status, CheckStatus::Passing);
+  net::settle(f.loop, 20);
+  EXPECT(f.expired_services.empty());
+}
+
+TEST_CASE("the time to deregistration has a minimum for the API, and is exact for a file") {
+  Fixture f;
+  auto definition = impatient_check("web", Target(f.loop).where());
+  definition.interval = milliseconds(2);
+  f.put(definition, CheckStatus::Critical, Source::Api);
+  REQUIRE(f.wait([&] { return f.reports.size() >= 10; }));
+  EXPECT(f.expired_services.empty());
+  f.put(definition, CheckStatus::Critical, Source::File);
+  REQUIRE(f.wait([&] { return !f.expired_services.empty(); }));
 }
 
 TEST_CASE("a changed definition restarts the check and keeps its status, the same one changes nothing") {

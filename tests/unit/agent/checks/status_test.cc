@@ -91,9 +91,10 @@ model::CheckDefinition expiring(Duration after) {
 
 TEST_CASE("a check expires after it has been critical for deregister_after without a break") {
   StatusCore core(expiring(minutes(1)), CheckStatus::Critical, kStart);
-  EXPECT_EQ(core.expires_at(), kStart + minutes(1));  // critical from its registration
+  EXPECT_EQ(core.expires_at(), kNever);  // no run has failed
+  (void)core.on_result(kStart + seconds(5), CheckStatus::Critical);
   (void)core.on_result(kStart + seconds(10), CheckStatus::Critical);
-  EXPECT_EQ(core.expires_at(), kStart + minutes(1));  // still the same time
+  EXPECT_EQ(core.expires_at(), kStart + seconds(65));
   (void)core.on_result(kStart + seconds(20), CheckStatus::Warning);
   EXPECT_EQ(core.expires_at(), kNever);
   (void)core.on_result(kStart + seconds(30), CheckStatus::Critical);
@@ -101,17 +102,43 @@ TEST_CASE("a check expires after it has been critical for deregister_after witho
   core.set_status(kStart + seconds(40), CheckStatus::Critical);
   EXPECT_EQ(core.expires_at(), kStart + seconds(90));
   core.redefine(expiring(minutes(2)));  // counted from when it became critical
+  EXPECT_EQ(core.expires_at(), kNever);
+  (void)core.on_result(kStart + seconds(45), CheckStatus::Critical);
   EXPECT_EQ(core.expires_at(), kStart + seconds(150));
   core.set_status(kStart + seconds(50), CheckStatus::Passing);
   EXPECT_EQ(core.expires_at(), kNever);
 }
 
+TEST_CASE("a check does not expire while it collects its successes") {
+  auto definition = expiring(minutes(1));
+  definition.success_before_passing = 3;
+  StatusCore core(definition, CheckStatus::Critical, kStart);
+  for (const int second : {10, 30}) {
+    (void)core.on_result(kStart + seconds(second), CheckStatus::Passing);
+    EXPECT_EQ(core.expires_at(), kNever);
+    (void)core.on_result(kStart + seconds(second + 10), CheckStatus::Critical);
+    EXPECT_EQ(core.expires_at(), kStart + seconds(80));
+  }
+}
+
+TEST_CASE("a TTL check does not expire while it waits for its first report") {
+  auto definition = expiring(minutes(1));
+  definition.ttl = minutes(5);
+  StatusCore core(definition, CheckStatus::Critical, kStart);
+  EXPECT_EQ(core.expires_at(), kNever);
+  core.confirm(kStart + minutes(5));
+  core.confirm(kStart + minutes(5) + seconds(30));
+  EXPECT_EQ(core.expires_at(), kStart + minutes(6));
+}
+
 TEST_CASE("a check without deregister_after, or of no service, never expires") {
-  EXPECT_EQ(StatusCore(expiring({}), CheckStatus::Critical, kStart).expires_at(), kNever);
   auto of_node = expiring(minutes(1));
   of_node.service_id.clear();
-  EXPECT_EQ(StatusCore(of_node, CheckStatus::Critical, kStart).expires_at(), kNever);
-  EXPECT_EQ(StatusCore(expiring(Duration::max()), CheckStatus::Critical, kStart).expires_at(), kNever);
+  for (const auto& definition : {expiring({}), of_node, expiring(Duration::max())}) {
+    StatusCore core(definition, CheckStatus::Critical, kStart);
+    (void)core.on_result(kStart, CheckStatus::Critical);
+    EXPECT_EQ(core.expires_at(), kNever);
+  }
 }
 
 // A result each second: p passes, f fails. The statuses, likewise; h: held.

@@ -149,6 +149,34 @@ TEST_CASE("a report of a TTL check counts for its time, a result of the agent's 
   EXPECT_EQ(status_after("disk", kStoredStatusAgeMax), model::CheckStatus::Critical);
 }
 
+TEST_CASE("a check that the agent runs must pass again after a reboot") {
+  LocalState local(node());
+  REQUIRE(local.add_service(service("web", seconds(30)), {}).ok());
+  REQUIRE(local.add_check(tcp_check("disk"), Source::Api).ok());
+  for (const char* id : {"service:web", "disk"}) REQUIRE(local.report_check(id, model::CheckStatus::Passing, "").ok());
+  const auto status_after = [&](std::string_view check, std::string_view saved_in, std::string_view read_in) {
+    LocalState next(node());
+    EXPECT(restore_local(parse_local_store(encode_local_store(local, kThen, saved_in), node().id, read_in).value(), kThen, next).empty());
+    return status_of(next, check);
+  };
+  EXPECT_EQ(status_after("disk", "first", "second"), model::CheckStatus::Critical);
+  EXPECT_EQ(status_after("disk", "first", "first"), model::CheckStatus::Passing);
+  EXPECT_EQ(status_after("disk", "", "first"), model::CheckStatus::Passing);  // the file of an older release
+  EXPECT_EQ(status_after("disk", "first", ""), model::CheckStatus::Passing);
+  EXPECT_EQ(status_after("service:web", "first", "second"), model::CheckStatus::Passing);
+}
+
+TEST_CASE("a status is restored although the time to deregistration was raised") {
+  LocalState local(node()), next(node());
+  auto check = tcp_check("disk");
+  check.deregister_after = seconds(5);
+  REQUIRE(local.add_check(check, Source::File).ok());
+  REQUIRE(local.report_check("disk", model::CheckStatus::Passing, "").ok());
+  check.deregister_after = model::kDeregisterAfterMin;
+  REQUIRE(next.add_check(check, Source::File).ok());
+  EXPECT_EQ(status_of(after_restart(local, {}, next), "disk"), model::CheckStatus::Passing);
+}
+
 TEST_CASE("the clock of a TTL check stands still while the agent is down") {
   LocalState local(node());
   REQUIRE(local.add_service(service("web", seconds(30)), {}).ok());

@@ -111,7 +111,8 @@ TEST_CASE("values that Consul starts with are applied or reported") {
     ports { https = 8501 }
     service { name = "ingress", port = 1 }
     service { name = "ingress", port = 2, weights { passing = 5 }
-              check { ttl = "1s", timeout = "" }, checks = [{}, { tcp = "a:1", interval = "1ms" }] })");
+              check { ttl = "1s", timeout = "", deregister_critical_service_after = "5s" }
+              checks = [{}, { tcp = "a:1", interval = "1ms" }] })");
   EXPECT_EQ(config.log_level, "warn");
   EXPECT_EQ(config.bind, "198.20.0.1");
   EXPECT(config.dns.recursors == std::vector<std::string>{"10.0.0.5:53"});
@@ -121,6 +122,7 @@ TEST_CASE("values that Consul starts with are applied or reported") {
   EXPECT((config.services[0].port == 2 && config.services[0].weights.warning == 1));
   const auto checks = checks_of(config.services[0]);
   EXPECT((checks.size() == 2 && checks[0].interval == seconds(1) && checks[1].ttl == seconds(1)));
+  EXPECT((checks[0].deregister_after == Duration{} && checks[1].deregister_after == minutes(1)));
   std::string warnings;
   for (const std::string& warning : config_warnings(config)) warnings += warning;
   for (const char* part : {"dns.example has", "f:6:13: ports.https has", "f:8 defines", "DNS reserves"})
