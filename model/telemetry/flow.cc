@@ -74,19 +74,20 @@ void FlowTable::add(const Flow& seen) {
   if (const auto known = rows_.find(key); known != rows_.end()) return change(known->second, seen);
   if (!seen.path.empty())
     for (const auto& row : group_of(key))
-      if (!row->first.path.empty() && covers(row->first.path, seen.path)) return change(row->second, seen);
+      if (row->first.path.find('*') != std::string::npos && covers(row->first.path, seen.path)) return change(row->second, seen);
   if (rows_.size() >= rows_max_) make_room();
   added_at_ = ++revision_;
   rows_.emplace(key, Row{seen, revision_});
-  const Group group = group_of(key);
-  if (group.size() > kSegmentsApartMax || seen.path.find_first_of("{*") != std::string::npos) fold(group);
+  if (!seen.path.empty()) fold(group_of(key), seen.path);
 }
 
-void FlowTable::fold(const Group& group) {
-  std::vector<std::string> paths;
+void FlowTable::fold(const Group& group, std::string_view added) {
+  std::vector<std::string_view> paths;
   for (const auto& row : group)
     if (!row->first.path.empty()) paths.push_back(row->first.path);
-  const auto folded = fold_paths(paths);
+  if (!needs_folding(paths, added)) return;
+  ++folds_;
+  const auto folded = fold_paths(std::vector<std::string>(paths.begin(), paths.end()));
   for (const auto& row : group) {
     const auto to = folded.find(row->first.path);
     if (to != folded.end() && to->second != to->first) turn(row, to->second);

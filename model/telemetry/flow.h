@@ -78,6 +78,8 @@ class FlowTable {
   [[nodiscard]] std::uint64_t gone_at() const { return gone_at_; }
   // Rows that went since it was full.
   [[nodiscard]] std::uint64_t left_out() const { return left_out_; }
+  // How often the paths of a group were folded, which costs far more than adding a row.
+  [[nodiscard]] std::uint64_t folds() const { return folds_; }
 
  private:
   struct Row {
@@ -88,7 +90,7 @@ class FlowTable {
   using Group = std::vector<Rows::iterator>;  // one method and verdict between two services
   void change(Row& row, const Flow& seen);
   [[nodiscard]] Group group_of(const FlowKey& key);
-  void fold(const Group& group);
+  void fold(const Group& group, std::string_view added);
   void turn(const Rows::iterator& row, const std::string& path);
   void make_room();
 
@@ -98,6 +100,7 @@ class FlowTable {
   std::uint64_t added_at_ = 0;
   std::uint64_t gone_at_ = 0;
   std::uint64_t left_out_ = 0;
+  std::uint64_t folds_ = 0;
 };
 
 // ---- between agents and servers (protocol.h)

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <optional>
 #include <set>
 #include <utility>
 
@@ -73,6 +74,19 @@ std::string path_of(const std::vector<std::string_view>& segments) {
   return out;
 }
 
+// The index of the only segment in which two templates differ, if "{*}" could stand for it in both.
+std::optional<std::size_t> only_differing_place(std::string_view a, std::string_view b) {
+  std::optional<std::size_t> found;
+  std::size_t a_at = 1, b_at = 1;
+  for (std::size_t place = 0; !found && a_at <= a.size() && b_at <= b.size(); ++place) {
+    const std::string_view left = next_segment(a, a_at), right = next_segment(b, b_at);
+    if (left == right) continue;
+    if (left.empty() || right.empty() || left == kRest || right == kRest) return std::nullopt;
+    found = place;
+  }
+  return found && a.substr(a_at - 1) == b.substr(b_at - 1) ? found : std::nullopt;
+}
+
 // The templates that there were, by what has become of them.
 class Folding {
  public:
@@ -92,8 +106,10 @@ class Folding {
         segments[place] = kAny;
         groups[path_of(segments)].push_back(path);
       }
+      const std::size_t before = size();
       for (const auto& [to, paths] : groups)
-        if (paths.size() > kSegmentsApartMax) return turn(paths, to), true;
+        if (paths.size() > kSegmentsApartMax) turn(paths, to);
+      if (size() < before) return true;
     }
     return false;
   }
@@ -113,9 +129,14 @@ class Folding {
 
   void join_covered() {
     std::map<std::string, std::vector<std::string>> groups;
-    for (const auto& [whole, unused] : now_)
-      for (const auto& [part, also_unused] : now_)
-        if (whole != part && covers(whole, part)) groups[whole].push_back(part);
+    for (const auto& [whole, unused] : now_) {
+      const std::size_t wildcard = whole.find('*');
+      if (wildcard == std::string::npos) continue;
+      // A template covers only paths that share the segments before its first wildcard.
+      const std::string prefix = whole.substr(0, whole.rfind('/', wildcard) + 1);
+      for (auto part = now_.lower_bound(prefix); part != now_.end() && part->first.starts_with(prefix); ++part)
+        if (whole != part->first && covers(whole, part->first)) groups[whole].push_back(part->first);
+    }
     for (const auto& [to, paths] : groups) turn(paths, to);
   }
 
@@ -198,6 +219,18 @@ std::map<std::string, std::string> fold_paths(const std::vector<std::string>& te
     all.join_covered();
   }
   return all.result();
+}
+
+bool needs_folding(const std::vector<std::string_view>& templates, std::string_view added) {
+  if (templates.size() > kTemplatesMax) return true;
+  const auto is_covered = [added](std::string_view other) { return other != added && covers(added, other); };
+  if (added.find('*') != added.npos && std::ranges::any_of(templates, is_covered)) return true;
+  if (templates.size() <= kSegmentsApartMax) return false;
+  std::array<std::size_t, kTemplateDepthMax> siblings{};
+  return std::ranges::any_of(templates, [&](std::string_view other) {
+    const auto place = only_differing_place(added, other);
+    return place && *place < siblings.size() && ++siblings[*place] == kSegmentsApartMax;
+  });
 }
 
 HttpMatch match_of(std::string_view path_template) {

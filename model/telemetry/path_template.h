@@ -30,6 +30,10 @@ void append_path_template(std::string& out, std::string_view path);
 // What each of these becomes so that none covers another, no place has over kSegmentsApartMax names, and there are `max` at most.
 [[nodiscard]] std::map<std::string, std::string> fold_paths(const std::vector<std::string>& templates, std::size_t max = kTemplatesMax);
 
+// Whether `added`, which is one of the templates, gives fold_paths() work that the others do not. Takes linear time.
+// REQUIRES that no other template covers it.
+[[nodiscard]] bool needs_folding(const std::vector<std::string_view>& templates, std::string_view added);
+
 // What matches the paths of the template, and others only where these have something very like an id.
 [[nodiscard]] HttpMatch match_of(std::string_view path_template);
 

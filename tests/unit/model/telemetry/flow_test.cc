@@ -54,6 +54,17 @@ TEST_CASE("a service with endless paths takes few rows, and loses no count") {
   EXPECT_EQ(FlowTable(1'000, rows).rows(), rows);
 }
 
+TEST_CASE("paths are folded only when that removes a row") {
+  for (const std::string_view root : {"repo", "{}", "{*}"}) {
+    FlowTable table(1'000);
+    for (int n = 0; n < 100; ++n) table.add(request("web", "api", "GET", fmt::format("/{0}/org/w{1}/x{1}/y{1}/z{1}.jar", root, n)));
+    EXPECT_EQ(table.folds(), 1u);
+    REQUIRE_EQ(table.size(), 1u);
+    EXPECT_EQ(table.rows()[0].path, fmt::format("/{}/org/*", root));
+    EXPECT_EQ(table.rows()[0].count, 100u);
+  }
+}
+
 TEST_CASE("what was refused does not vanish among what got through") {
   FlowTable table(1'000);
   for (int n = 0; n < 50; ++n) table.add(request("web", "api", "GET", fmt::format("/users/u{}x", n)));

@@ -62,6 +62,20 @@ TEST_CASE("many names in one place are an id, and many paths end where they diff
   EXPECT_EQ(fold_paths({"/u/{*}", "/u/me", "/u/me/x"}), (std::map<std::string, std::string>{{"/u/{*}", "/u/{*}"}, {"/u/me", "/u/{*}"}, {"/u/me/x", "/u/me/x"}}));
 }
 
+TEST_CASE("needs_folding predicts whether fold_paths changes anything") {
+  for (const std::size_t names : {std::size_t{1}, kSegmentsApartMax - 1, kSegmentsApartMax}) {
+    for (const std::string_view tail : {"", "/", "/c", "/*"}) {
+      for (const char* added : {"/a/b", "/a/b/", "/a/b/c", "/a/b/*", "/a/b/d", "/a/", "/a//c", "/a/{}/c", "/a/{*}", "/a/*", "/a/b*", "/{*}/n0/c", "/b/n0", "/*", "/"}) {
+        std::vector<std::string> paths = {"/health", "/ready", added};
+        for (std::size_t n = 0; n < names; ++n) paths.push_back(fmt::format("/a/n{}{}", n, tail));
+        bool changes = false;
+        for (const auto& [from, to] : fold_paths(paths)) changes = changes || from != to;
+        EXPECT_FALSE_MESSAGE(needs_folding({paths.begin(), paths.end()}, added) != changes, names, " ", tail, " ", paths[2]);
+      }
+    }
+  }
+}
+
 TEST_CASE("what is made of a template matches its paths and no others") {
   const auto matches = [](std::string_view path_template, std::string_view path) {
     const HttpMatch match = match_of(path_template);
