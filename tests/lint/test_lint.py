@@ -12,6 +12,7 @@ import layers
 import limits
 import messages
 import patterns
+import releases
 import texts
 import unity
 from functions import functions
@@ -207,6 +208,12 @@ class Calls(unittest.TestCase):
             with self.subTest(path=path, line=line):
                 self.assertEqual(lines_found(calls, path, f"int a;\n{line}\n")[:1], [2])
 
+    def test_private_lifetime_tokens(self):
+        for line in ["auto s = std::make_shared<A*>(this);", "std::weak_ptr<char> a;", "std::shared_ptr<bool> gone_;", "bool* destroyed;"]:
+            with self.subTest(line=line):
+                self.assertEqual(lines_found(calls, "net/a.cc", line), [1])
+        self.assertEqual(lines_found(calls, "net/a.cc", "std::shared_ptr<bool> failing_;"), [])
+
     def test_proxy_does_not_test_names_as_text(self):
         for line in ["model::is_peer_key(s);", "model::is_node_source(s);", "model::ServiceKey::parse(s);",
                      's.starts_with("peer/");', 's.find("node/");', "CallerName::parse(s);"]:
@@ -317,6 +324,38 @@ class Headers(unittest.TestCase):
             self.assertEqual(self.check(cache, user=user, used="#pragma once\nusing Used = int;\n"), [])
             self.assertEqual(len(list(Path(cache).iterdir())), 2)
             self.assertEqual([path for path, _ in self.check(cache, user=user, used="#pragma once\n")], ["net/user.h"])
+
+
+class Releases(unittest.TestCase):
+    TABLE = 'ReleaseRow{"0.1.0", 2}, ReleaseRow{"0.2.0", 3} F(kOldLevel, 2, "") F(kNewLevel, 3, "")'
+    PAGE = "## With 0.1.0\n| Feature | Limit |\n| --- | --- |\n| a<!--kNewLevel--> | b |\n| c<!--unchecked--> | d |\n"
+
+    def found(self, path, text):
+        tree = Tree({releases.TABLE: self.TABLE, releases.PAGE: self.PAGE, "docs/upgrades.md": "| 0.1.0 | 2 |\n| 0.2.0 | 3 |",
+                     "scripts/lib.sh": f"[0.1.0]={'a' * 40}\n[0.2.0]={'b' * 40}", path: text})
+        return [(finding.path, finding.line) for finding in releases.check(tree)]
+
+    def test_sources(self):
+        for bad in ('v.starts_with("0.3.");', 'f("needs 0.4.0.");', 'f("release 0.1");', "constexpr std::uint32_t kOwnLevel = 6;",
+                    "if (level_in_force(tx.state()) >= 6)", "if (cluster->level < 2)", "if (member.agent_level == 4)"):
+            with self.subTest(bad):
+                self.assertEqual(self.found("agent/a.cc", "\n" + bad), [("agent/a.cc", 2)])
+                self.assertEqual(self.found("tests/a.cc", bad), [])
+        for good in ('// "0.3.0" has cluster->level < 5', 'f("10.0.1.0/24", "0.1.2.3", "0.5");', 'F(1, bool, a, "A", "since 0.2.0")',
+                     "Feature kA{.level = 4};"):
+            with self.subTest(good):
+                self.assertEqual(self.found("agent/a.cc", good), [])
+
+    def test_page(self):
+        for old, new, lines in (("0.1.0", "0.2.0", [4]), ("<!--unchecked-->", "", [5]), ("unchecked", "kOldLevel", [5]),
+                                ("kNewLevel", "unchecked", [0])):
+            with self.subTest(new):
+                self.assertEqual(self.found(releases.PAGE, self.PAGE.replace(old, new)), [(releases.PAGE, line) for line in lines])
+        self.assertEqual(self.found(releases.TABLE, self.TABLE + ' F(kNextLevel, 4, "")'), [(releases.PAGE, 0)])
+
+    def test_lists(self):
+        for path, text in (("docs/upgrades.md", "| 0.1.0 | 2 |\n| 0.2.0 | 4 |"), ("scripts/lib.sh", ""), (releases.TABLE, "")):
+            self.assertEqual(self.found(path, text), [(path, 0)])
 
 
 if __name__ == "__main__":

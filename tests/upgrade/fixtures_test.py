@@ -17,6 +17,7 @@ sys.path.insert(0, str(HERE.parent / "e2e"))
 import dataset  # noqa: E402
 import dataset_0_2  # noqa: E402
 import dataset_0_3  # noqa: E402
+import dataset_0_4  # noqa: E402
 from echo_clients import connects, eventually  # noqa: E402
 from harness import expect, run  # noqa: E402
 from mesh import ECHO, MeshHost, run_steps  # noqa: E402
@@ -244,7 +245,21 @@ class Release03(Release02):
         return super().a_year_later()
 
 
-RELEASES = {test.release: test for test in (Release01, Release02, Release03)}
+class Release04(Release03):
+    release, dataset = "0.4.0", dataset_0_4
+
+    def __init__(self, network, programs):
+        super().__init__(network, programs)
+        dataset_0_4.steer_with_cgroup(self.server, self.agent)
+        dataset_0_4.add_services(self.agent)
+
+    def snapshot(self):
+        for name in ("files", "guarded"):
+            self.server.ctl("config", "delete", "service-defaults", name)
+        return super().snapshot()
+
+
+RELEASES = {test.release: test for test in (Release01, Release02, Release03, Release04)}
 selected = sys.argv[2:] or sorted(folder.name for folder in (HERE / "fixtures").iterdir())
 if unknown := set(selected) - RELEASES.keys():
     sys.exit(f"no test for {', '.join(unknown)}; the releases are {', '.join(RELEASES)}")

@@ -17,6 +17,7 @@ sys.path.insert(0, str(HERE.parent / "e2e"))
 import dataset  # noqa: E402
 import dataset_0_2  # noqa: E402
 import dataset_0_3  # noqa: E402
+import dataset_0_4  # noqa: E402
 import identity_provider  # noqa: E402
 from echo_clients import eventually  # noqa: E402
 from harness import expect  # noqa: E402
@@ -189,10 +190,27 @@ class Fixtures03(Fixtures02):
                         {"Provider": "consul", "Config": {"LeafCertTTL": "120h", "CSRMaxPerSecond": 8}})
 
 
+class Fixtures04(Fixtures03):
+    dataset, paths = dataset_0_4, dataset_0_4.ALL_PATHS
+
+    def __init__(self, network, programs):
+        super().__init__(network, programs)
+        dataset_0_4.steer_with_cgroup(self.server, self.agent)
+
+    def restart_server(self):
+        """Also leaves commands of level 5 in the Raft log."""
+        super().restart_server()
+        self.server.http.put("/v1/config", {"Kind": "service-defaults", "Name": "replayed",
+                                            "Protocol": "http", "MaxRequestBytes": 128})
+        [silence] = self.server.http.json("/v1/mesh/silences")
+        self.server.ctl("problems", "unsilence", silence["ID"])
+        dataset_0_4.add_silence(self.server)
+
+
 def writer_for(build):
     programs = Programs(build)
     release = dataset.release_of(programs)
-    writers = {"0.1.0": Fixtures01, "0.2.0": Fixtures02, "0.3.0": Fixtures03}
+    writers = {"0.1.0": Fixtures01, "0.2.0": Fixtures02, "0.3.0": Fixtures03, "0.4.0": Fixtures04}
     if release not in writers:
         sys.exit(f"{build} has version {release}; use a build of {' or '.join(writers)}")
     return lambda network, _: writers[release](network, programs)

@@ -13,9 +13,10 @@ from dataset import release_of  # noqa: E402
 from from_0_1 import From01  # noqa: E402
 from from_0_2 import From02  # noqa: E402
 from from_0_3 import From03  # noqa: E402
+from from_0_4 import From04  # noqa: E402
 from mesh import Programs, run_steps  # noqa: E402
 
-UPGRADES = {"0.1.0": From01, "0.2.0": From02, "0.3.0": From03}
+UPGRADES = {"0.1.0": From01, "0.2.0": From02, "0.3.0": From03, "0.4.0": From04}
 
 
 def upgrade_from(build):

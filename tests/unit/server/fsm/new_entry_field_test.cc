@@ -221,24 +221,6 @@ RowSet rows_of(const MessageTable& table, bool (*descend)(const FieldRow&)) {
 bool any_row(const FieldRow& /*row*/) { return true; }
 bool is_frozen(const FieldRow& row) { return row.feature->level <= model::kFrozenLevel; }
 
-// A row that copies its neighbor's level would compile, and older agents would ignore the field.
-TEST_CASE("no new field claims a released level") {
-  std::size_t count = 0;
-  for (const FieldRow* row : rows_of(ConfigEntry::table(), any_row))
-    if (is_frozen(*row)) ++count;
-  EXPECT_EQ(count, 306U);
-  const auto is_level_4 = [](const FieldRow* row) { return row->feature->level == 4; };
-  EXPECT_EQ(std::ranges::count_if(rows_of(ConfigEntry::table(), any_row), is_level_4), 117);
-}
-
-TEST_CASE("commands gain no field or enum value without a new level") {
-  std::size_t count = 0;
-  for (const FieldRow* row : rows_of(model::Command::table(), any_row))
-    count += 1 + (row->kind == FieldKind::Enum ? row->element->enumeration().rows.size() : 0);
-  CAPTURE(count);
-  EXPECT((count == 1390 || model::kCommandLevel > 4));
-}
-
 TEST_CASE("a new field of a released message is either a security field or optional") {
   for (const FieldRow* row : rows_of(ConfigEntry::table(), is_frozen)) {
     CAPTURE(row->json);
