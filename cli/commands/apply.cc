@@ -261,7 +261,7 @@ class Applying {
     if (run_.has("dc")) return {};  // flows are not shared between datacenters
     if (!seen_) seen_ = read_flows(run_, {});
     const auto lines = seen_->ok() ? effects_of(client_, subject, all, (*seen_)->flows) : seen_->error();
-    return lines.ok() ? *lines : std::vector{fmt::format("cannot predict the effects: {}", lines.error().message)};
+    return lines.ok() ? *lines : std::vector<std::string>{fmt::format("cannot predict the effects: {}", lines.error().message)};
   }
 
   void tell(const std::string& name, const model::PolicyChange& change, const std::vector<std::string>& effects) {
