@@ -359,7 +359,9 @@ std::string RuleFinder::listening_owner(Round& round, const ServiceProcess& serv
     const auto& socket = round.listener_at(at);
     if (!socket.ok()) continue;
     for (const proxy::RangeOwner& owner : service.yields_to) {
-      const auto is_owners = [&](const proxy::ProcessRule& rule) { return rule.service == owner.service && matches(rule, *socket); };
+      const auto own = owner.except.empty() ? round.written.end() : round.written.find(service.id);
+      const std::uint32_t own_rank = own != round.written.end() && matches(own->second, *socket) ? own->second.rank : 0;
+      const auto is_owners = [&](const proxy::ProcessRule& rule) { return rule.service == owner.service && rule.rank >= own_rank && matches(rule, *socket); };
       if (owner.ports.holds(at.port) && std::ranges::any_of(round.rules, is_owners)) return owner.service;
     }
   }

@@ -2,6 +2,7 @@
 
 #include "agent/callers/host_view.h"
 #include "agent/claims/file_claims.h"
+#include "agent/claims/listener_approvals.h"
 #include "base/text/integer.h"
 #include "base/text/unit_name.h"
 #include "model/service/service_settings.h"
@@ -82,6 +83,7 @@ ClaimAdmission::ClaimAdmission(const AgentView& view, const model::Rights& write
       record_(service.claims) {
   if (old_ != nullptr)
     for (Claim& claim : claims_of(*old_, view)) had_.insert(std::move(claim));
+  if (old_ != nullptr && restricted_) pin_listener_approvals(record_, *old_, view.local.node());
   if (!service.settings) return;
   LocalService given;  // the operator has made these claims
   given.instance = model::instance_of(model::declared_service(service.settings->given), {});
@@ -151,30 +153,16 @@ bool ClaimAdmission::may_share(const LocalService& holder) {
 void ClaimAdmission::renew_approvals(const std::vector<model::CheckDefinition>& checks) {
   const FileClaims files(view_.local, view_.catalog);
   for (const LocalService* holder : files.winners_over(service_)) may_share(*holder);
-  std::set<std::uint16_t> ports;
-  for (const Claim& claim : application_claims_of(service_))
-    if (claim.kind == Claim::Kind::Application) ports.insert(claim.port);
+  std::vector<Claim> dialed = application_claims_of(service_);
+  std::erase_if(dialed, [](const Claim& claim) { return claim.kind != Claim::Kind::Application; });
   for (const model::CheckDefinition& check : checks)
-    if (const auto claim = claim_of(check)) ports.insert(claim->port);
-  for (const std::uint16_t port : ports)
-    for (const HeldClaim* owner : files.owners_over_check(service_, port)) may_share(*owner->holder);
+    if (const auto claim = claim_of(check)) dialed.push_back(*claim);
+  for (const Claim& claim : dialed)
+    for (const HeldClaim* owner : files.listener_claims_on(claim))
+      if (const std::string& name = owner->holder->instance.name;
+          writer_.allows(to_write(model::AclResource::Service, name)))
+        approve_listener(record_, name, claim.port);
 }
-
-// An earlier writer's approval must not cover a port that this writer chooses. Approvals of the other
-// services whose ports it already shares remain.
-void ClaimAdmission::withdraw_approval(const LocalService& holder) {
-  std::set<std::string> names(record_.approved.begin(), record_.approved.end());
-  if (names.erase(std::string(model::kAnyService)) != 0)
-    for (const Claim& claim : had_)
-      for (const HeldClaim* rival : table().rivals_of(claim))
-        if (names.size() < kClaimListMax && claim.kind == Claim::Kind::Application &&
-            claims_overlap(claim, rival->claim, *rival->holder, view_.local.node()))
-          names.insert(model::fold_name(rival->holder->instance.name));
-  names.erase(model::fold_name(holder.instance.name));
-  record_.approved.assign(names.begin(), names.end());
-}
-
-const ClaimTable& ClaimAdmission::table() { return table_ ? *table_ : table_.emplace(view_); }
 
 Status ClaimAdmission::check_rival(const Claim& wanted, const HeldClaim& rival) {
   const auto& [held, holder] = rival;
@@ -183,14 +171,7 @@ Status ClaimAdmission::check_rival(const Claim& wanted, const HeldClaim& rival) 
     return listener_taken(wanted, holder->instance.name.empty()
                                       ? "an application"
                                       : model::holder_text(writer_, holder->instance.name));
-  if (holder == old_) return {};
-  if (held.kind == Claim::Kind::OwnListeners) {  // the listener's owner decides later
-    const bool connects =
-        wanted.kind == Claim::Kind::Application ||
-        (wanted.kind == Claim::Kind::Check && std::ranges::count(had_, wanted.port, &Claim::port) == 0);
-    if (connects && !may_share(*holder)) withdraw_approval(*holder);
-    return {};
-  }
+  if (holder == old_ || held.kind == Claim::Kind::OwnListeners) return {};  // see FileClaims::owners_over()
   const bool listeners = wanted.kind == Claim::Kind::Listener && held.kind == Claim::Kind::Listener;
   return listeners ? check_listener(wanted, held, *holder) : check_port(wanted, held, *holder);
 }
@@ -214,8 +195,10 @@ Status ClaimAdmission::check_claims(const std::vector<Claim>& claims) {
     for (const net::Endpoint& own : view_.listening->all)
       if (blocks_listener({.at = own}, tcp_listener_of(claim))) return listener_taken(claim, "meshd itself");
   }
+  if (compared.empty()) return {};
+  const ClaimTable table(view_);
   for (const Claim* wanted : compared)
-    for (const HeldClaim* rival : table().rivals_of(*wanted)) MESH_TRY_STATUS(check_rival(*wanted, *rival));
+    for (const HeldClaim* rival : table.rivals_of(*wanted)) MESH_TRY_STATUS(check_rival(*wanted, *rival));
   return {};
 }
 

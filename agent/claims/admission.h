@@ -32,10 +32,8 @@ class ClaimAdmission {
   void add_check(const model::CheckDefinition& check, std::vector<Claim>& claims);
   bool may_share(const LocalService& holder);
   void renew_approvals(const std::vector<model::CheckDefinition>& checks);
-  void withdraw_approval(const LocalService& holder);
   Status check_rival(const Claim& wanted, const HeldClaim& rival);
   Status check_claims(const std::vector<Claim>& claims);
-  const ClaimTable& table();
   Status check_daemon_port(const Claim& wanted);
   Status check_listener(const Claim& wanted, const Claim& held, const LocalService& holder);
   Status check_port(const Claim& wanted, Claim held, const LocalService& holder);
@@ -49,7 +47,6 @@ class ClaimAdmission {
   bool restricted_;
   std::set<Claim> had_;
   ClaimRecord record_;
-  std::optional<ClaimTable> table_;  // built on first use
 };
 
 }  // namespace mesh::agent

@@ -29,6 +29,7 @@ class ClaimTable {
   // files declare them.
   [[nodiscard]] std::vector<const HeldClaim*> rivals_of(const Claim& wanted) const;
   [[nodiscard]] std::vector<std::string> application_sockets() const;
+  [[nodiscard]] const std::vector<HeldClaim>& ranges() const { return ranges_; }
   [[nodiscard]] bool has_ports() const { return !ports_.empty() || !ranges_.empty(); }
 
  private:

@@ -1,5 +1,7 @@
 #include "agent/claims/file_claims.h"
 
+#include "agent/claims/listener_approvals.h"
+
 namespace mesh::agent {
 namespace {
 
@@ -50,6 +52,9 @@ std::optional<SharedClaim> unapproved_port(const AgentView& view, const ClaimTab
       // Two services with the same port are reported once.
       if (held.kind != Claim::Kind::Range && !model::NameLess()(holder->instance.id, service.instance.id))
         continue;
+      if (held.kind == Claim::Kind::Range &&
+          approves_listener(service, *holder, claim.port, view.local.node()))
+        continue;
       if (!share_deliberately(*holder, service) && claims_overlap(claim, held, *holder, view.local.node()))
         return SharedClaim{service.instance.id, claim.text(), holder->instance.id};
     }
@@ -62,10 +67,6 @@ std::optional<SharedClaim> unapproved_port(const AgentView& view, const ClaimTab
 bool approves_by_name(const LocalService& service, const LocalService& holder) {
   return model::same_name(service.instance.name, holder.instance.name) ||
          std::ranges::count(service.claims.approved, model::fold_name(holder.instance.name)) != 0;
-}
-
-proxy::RangeOwner range_owner_of(const HeldClaim& held) {
-  return {model::fold_name(held.holder->instance.name), {held.claim.port, held.claim.last_port}};
 }
 
 FileClaims::FileClaims(const LocalState& local, const model::Catalog& catalog)
@@ -95,29 +96,40 @@ std::vector<const LocalService*> FileClaims::winners_over(const LocalService& se
 proxy::RangeOwners FileClaims::owners_over(const LocalService& service) const {
   proxy::RangeOwners owners;
   for (const Claim& claim : contestable_ports(service))
-    for (const HeldClaim* rival : table_.rivals_of(claim)) {
-      if (rival->claim.kind != Claim::Kind::OwnListeners || approves_sharing(service, *rival->holder) ||
-          have_same_file_rule(service, *rival->holder))
-        continue;
-      proxy::RangeOwner owner = range_owner_of(*rival);
-      if (std::ranges::count(owners, owner) == 0) owners.push_back(std::move(owner));
-    }
+    for (const HeldClaim* held : listener_claims_on(claim))
+      if (auto owner = owner_over(service, *held->holder, claim.port);
+          owner && std::ranges::count(owners, *owner) == 0)
+        owners.push_back(std::move(*owner));
   return owners;
 }
 
-std::vector<const HeldClaim*> FileClaims::owners_over_check(const LocalService& service,
-                                                            std::uint16_t port) const {
-  std::vector<const HeldClaim*> owners = table_.rivals_of({Claim::Kind::Check, {}, port});
-  const auto is_alias_of = [&](const LocalService& holder) {
-    return (service.source == Source::File || approves_sharing(service, holder)) && !service.in_namespace &&
-           std::ranges::count(service.instance.ports, port, &model::ServicePort::port) != 0 &&
-           leads_to_holder(local_, model::canonical_host(service.instance.address), holder);
-  };
-  std::erase_if(owners, [&](const HeldClaim* owner) {
-    const LocalService& holder = *owner->holder;
-    return owner->claim.kind != Claim::Kind::OwnListeners || approves_by_name(service, holder) ||
-           have_same_file_rule(service, holder) || is_alias_of(holder);
-  });
+std::vector<const HeldClaim*> FileClaims::listener_claims_on(const Claim& wanted) const {
+  std::vector<const HeldClaim*> rivals = table_.rivals_of(wanted);
+  std::erase_if(rivals,
+                [](const HeldClaim* rival) { return rival->claim.kind != Claim::Kind::OwnListeners; });
+  return rivals;
+}
+
+std::optional<proxy::RangeOwner> FileClaims::owner_over(const LocalService& service,
+                                                        const LocalService& holder,
+                                                        std::uint16_t port) const {
+  // Admission checks the ports that the holder declares one by one.
+  const bool is_alias = approves_by_name(service, holder) &&
+                        std::ranges::count(holder.instance.ports, port, &model::ServicePort::port) != 0;
+  if (is_alias || model::same_name(service.instance.name, holder.instance.name) ||
+      have_same_file_rule(service, holder) || approves_listener(service, holder, port, local_.node()))
+    return std::nullopt;
+  const bool has_rule = service.has_file_rule() && service.has_process_rule();
+  return proxy::RangeOwner{.service = model::fold_name(holder.instance.name),
+                           .ports = {port, port},
+                           .reserved = model::in_ranges(holder.declared_ranges, port),
+                           .except = has_rule ? model::fold_name(service.instance.name) : ""};
+}
+
+proxy::RangeOwners FileClaims::range_owners() const {
+  proxy::RangeOwners owners;
+  for (const auto& [claim, holder] : table_.ranges())
+    owners.push_back({model::fold_name(holder->instance.name), {claim.port, claim.last_port}});
   return owners;
 }
 

@@ -20,9 +20,13 @@ class FileClaims {
   [[nodiscard]] std::vector<const LocalService*> winners_over(const LocalService& service) const;
   // The services whose listeners the registration's callers must not reach.
   [[nodiscard]] proxy::RangeOwners owners_over(const LocalService& service) const;
-  // The same for a check that a restricted writer has added to the service.
-  [[nodiscard]] std::vector<const HeldClaim*> owners_over_check(const LocalService& service,
-                                                                std::uint16_t port) const;
+  // The services that own the listener on this port, if it is one of their processes.
+  [[nodiscard]] std::vector<const HeldClaim*> listener_claims_on(const Claim& wanted) const;
+  // Empty if the service may reach the holder's listener on this port.
+  [[nodiscard]] std::optional<proxy::RangeOwner> owner_over(const LocalService& service,
+                                                            const LocalService& holder,
+                                                            std::uint16_t port) const;
+  [[nodiscard]] proxy::RangeOwners range_owners() const;
   // The service of owners_over() that was last seen listening on one of its ports; empty if there is none.
   [[nodiscard]] std::string listening_owner(const LocalService& service) const;
   // Whether it has a winner or a listening owner. It then receives no calls, and publishes no ports.
@@ -38,8 +42,6 @@ class FileClaims {
   const LocalState& local_;
   ClaimTable table_;
 };
-
-[[nodiscard]] proxy::RangeOwner range_owner_of(const HeldClaim& held);
 
 struct SharedClaim {
   std::string id;

@@ -3,6 +3,7 @@
 #include "agent/callers/rule_finder.h"
 #include "agent/claims/file_claims.h"
 #include "agent/proxy/transport/listener_guard.h"
+#include "net/mesh_range.h"
 
 namespace mesh::agent {
 namespace {
@@ -31,6 +32,22 @@ Status check_undeclared_target(const AgentView& view, const LocalService& own, c
 
 }  // namespace
 
+struct ProbeGuard::CachedClaims {
+  explicit CachedClaims(const AgentView& view)
+      : local(view.local), acl_mode(view.catalog.acl_mode()), files(local, view.catalog) {}
+
+  LocalState local;
+  model::AclMode acl_mode;
+  FileClaims files;
+};
+
+const FileClaims& ProbeGuard::claims_in(const AgentView& view) {
+  if (cached_ == nullptr || cached_->local.revision() != view.local.revision() ||
+      cached_->acl_mode != view.catalog.acl_mode())
+    cached_ = std::make_shared<const CachedClaims>(view);
+  return cached_->files;
+}
+
 Status ProbeGuard::check(const AgentView& view, const proxy::ProxySnapshot* snapshot,
                          std::string_view check_id, const net::Address& target) {
   const LocalCheck* probe = view.local.checks().find(check_id);
@@ -38,17 +55,22 @@ Status ProbeGuard::check(const AgentView& view, const proxy::ProxySnapshot* snap
   const LocalService* own = view.local.services().find(probe->row.service_id);
   if (own == nullptr) own = view.local.sidecar_parent(probe->row.service_id);
   if (own == nullptr || !own->claims.restricted_checks) return {};
-  const FileClaims files(view.local, view.catalog);
-  for (const HeldClaim* owner : files.owners_over_check(*own, target.port)) {
-    MESH_TRY(rules, rules_of(*owner->holder, snapshot));
-    MESH_TRY_STATUS(proxy::check_listener_owner({range_owner_of(*owner)}, *rules, target));
-  }
   const Claim reached{Claim::Kind::Check, target.ip.to_string(), target.port};
   const auto declared = claim_of(probe->definition);
+  // Only an HTTP check follows redirects and shows the response. The others may name another service in DNS.
+  const bool is_http = !probe->definition.http.empty();
+  if (!is_http && net::is_mesh_address(target.ip)) return {};
+  const FileClaims& files = claims_in(view);
+  for (const HeldClaim* held : files.listener_claims_on(reached)) {
+    const auto owner = files.owner_over(*own, *held->holder, target.port);
+    if (!owner) continue;
+    MESH_TRY(rules, rules_of(*held->holder, snapshot));
+    MESH_TRY_STATUS(proxy::check_listener_owner({*owner}, *rules, target));
+  }
   const bool admitted =
       declared && declared->port == target.port &&
       (declared->host == reached.host || local_ip_of(declared->host, view.local.node()) == net::IpAddress());
-  return admitted ? Status() : check_undeclared_target(view, *own, reached);
+  return admitted || !is_http ? Status() : check_undeclared_target(view, *own, reached);
 }
 
 // Checks start before the proxy has a snapshot, and must neither fail nor go unguarded until then. Resolving
@@ -62,7 +84,12 @@ Result<std::shared_ptr<const proxy::ProcessRules>> ProbeGuard::rules_of(
   ResolvedRule& known = resolved_[service + " " + owner.instance.id];
   if (known.rules == nullptr || known.written != written) {
     MESH_TRY(host, KernelHostView::open());
-    known = {written, RuleFinder(std::move(host)).find({{owner.instance.id, service, written, {}}}).rules};
+    std::vector<ServiceProcess> processes;
+    for (const LocalService* each : cached_->local.claim_holders())
+      if (each == &owner || (each->has_file_rule() && each->has_process_rule()))
+        processes.push_back(
+            {each->instance.id, model::fold_name(each->instance.name), each->instance.process, {}});
+    known = {written, RuleFinder(std::move(host)).find(processes).rules};
   }
   return known.rules;
 }

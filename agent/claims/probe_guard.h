@@ -10,6 +10,8 @@
 
 namespace mesh::agent {
 
+class FileClaims;
+
 class ProbeGuard {
  public:
   // Fails if the TCP target belongs to meshd or to another service. The snapshot may be null.
@@ -17,14 +19,17 @@ class ProbeGuard {
                              std::string_view check_id, const net::Address& target);
 
  private:
+  struct CachedClaims;
   struct ResolvedRule {
     model::ProcessMatch written;
     std::shared_ptr<const proxy::ProcessRules> rules;
   };
 
+  const FileClaims& claims_in(const AgentView& view);
   Result<std::shared_ptr<const proxy::ProcessRules>> rules_of(const LocalService& owner,
                                                               const proxy::ProxySnapshot* snapshot);
 
+  std::shared_ptr<const CachedClaims> cached_;
   std::map<std::string, ResolvedRule> resolved_;  // by service and instance ID
 };
 

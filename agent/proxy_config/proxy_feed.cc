@@ -473,6 +473,7 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
   assign(next.instances, std::move(instances));
   auto settled = settle_listeners(std::move(binds), input.listening != nullptr ? input.listening->all : std::vector<net::Endpoint>());
   if (input.dev != nullptr) input.dev->confine(settled);
+  assign(next.range_owners, claimed.range_owners());
   assign(next.application_sockets, claimed.application_sockets());
   assign(next.binds, std::move(settled));
 }

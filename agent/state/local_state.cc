@@ -85,6 +85,7 @@ void LocalState::date_claims(const std::string& id, const LocalService* old, con
   if (old != nullptr && old->claims.restricted_checks) {  // a reload retains the API's checks
     record.restricted_checks = true;
     record.approved = old->claims.approved;
+    record.approved_listeners = old->claims.approved_listeners;
   }
   record.since = {};
   for (const std::string& key : dated_claims(service)) record.since[key] = old != nullptr && kept.contains(key) ? old->held_since(key) : now;

@@ -59,7 +59,8 @@ inline constexpr const char* kProcessClaimKey = "process";
   F(2, ListOf<std::string>, approved, "Approved", "holders that its writer could write, folded; or *")     \
   F(3, ListOf<std::uint32_t>, except_users, "ExceptUsers", "UIDs that its process rule leaves to others")  \
   F(4, bool, remote_only, "RemoteOnly", "its host name must not lead to this host, where its port is held") \
-  F(5, bool, restricted_checks, "RestrictedChecks", "a check's writer could not write all services")
+  F(5, bool, restricted_checks, "RestrictedChecks", "a check's writer could not write all services") \
+  F(6, ListOf<std::string>, approved_listeners, "ApprovedListeners", "see agent/claims/listener_approvals.h")
 struct ClaimRecord {
   MESH_MESSAGE(ClaimRecord, MESH_CLAIM_RECORD_FIELDS)
 };

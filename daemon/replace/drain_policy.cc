@@ -111,6 +111,8 @@ void DrainPolicy::contribute(agent::ProxyFeedInput& input, proxy::SourcedParts& 
 void DrainPolicy::on_snapshot(const proxy::ProxySnapshotPtr& built) {
   auto next = std::make_shared<proxy::ProxySnapshot>(*built);
   next->instances = last_.snapshot->instances;
+  next->range_owners = last_.snapshot->range_owners;
+  next->application_sockets = last_.snapshot->application_sockets;
   next->binds = last_.snapshot->binds;
   proxy_.publish(std::move(next));
 }

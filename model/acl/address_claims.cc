@@ -113,9 +113,16 @@ class AddressCheck {
     std::set<std::uint16_t> ports;
     for (const auto& [port, host] : wanted)
       if (host == own) ports.insert(port);
-    for (const auto& [holder, port] : range_holders(catalog_, node, std::move(ports)))
-      if (!writer_.allows(to_write(AclResource::Service, holder)))
-        return claim_denied(writer_, fmt::format("port {} of {}", port, own), holder);
+    if (ports.empty()) return {};
+    const NodeAddresses on = addresses_on(catalog_, node.id);
+    for (const InstanceAddress& declared : on.ports)
+      if (declared.address.empty()) ports.erase(declared.port);  // check() has compared its holder
+    for (const InstanceAddress& range : on.ranges) {
+      const auto port = ports.lower_bound(range.port);
+      if (range.address == on.address && port != ports.end() && *port <= range.last_port &&
+          !writer_.allows(to_write(AclResource::Service, range.service)))
+        return claim_denied(writer_, fmt::format("port {} of {}", *port, own), range.service);
+    }
     return {};
   }
 
@@ -209,20 +216,6 @@ Status check_addresses(const Rights& writer, const Catalog& catalog, const Node&
   AddressCheck check(writer, catalog, node.id);
   MESH_TRY_STATUS(check.add(node, claims));
   return check.check_other_nodes();
-}
-
-std::map<std::string, std::uint16_t> range_holders(const Catalog& catalog, const Node& node,
-                                                   std::set<std::uint16_t> ports) {
-  std::map<std::string, std::uint16_t> holders;
-  if (ports.empty()) return holders;
-  const NodeAddresses on = addresses_on(catalog, node.id);
-  for (const InstanceAddress& declared : on.ports)
-    if (declared.address.empty()) ports.erase(declared.port);
-  for (const InstanceAddress& range : on.ranges)
-    if (const auto port = ports.lower_bound(range.port);
-        range.address == on.address && port != ports.end() && *port <= range.last_port)
-      holders.emplace(range.service, *port);
-  return holders;
 }
 
 TopicSet missing_address_topics(const Catalog& catalog, const Node& node, const AddressClaims& claims) {

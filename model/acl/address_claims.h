@@ -1,7 +1,6 @@
 // Ownership of addresses in the catalog (docs/reference/ownership.md). Pure; any thread.
 #pragma once
 
-#include <map>
 #include <set>
 #include <utility>
 
@@ -32,10 +31,6 @@ void disclaim_external_address(const Node& node, ServiceInstance& row);
 // node's agent: its own rows are skipped, because its local state is more recent.
 [[nodiscard]] Status check_addresses(const Rights& writer, const Catalog& catalog, const Node& node,
                                      const AddressClaims& claims);
-// The services whose reported port ranges contain one of these ports of the node, each with the first such
-// port. A port that the node's agent has registered at the node's address is in no range.
-[[nodiscard]] std::map<std::string, std::uint16_t> range_holders(const Catalog& catalog, const Node& node,
-                                                                 std::set<std::uint16_t> ports);
 // The next topics that a partial catalog must load for check_addresses().
 [[nodiscard]] TopicSet missing_address_topics(const Catalog& catalog, const Node& node,
                                               const AddressClaims& claims);

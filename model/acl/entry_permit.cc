@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "model/acl/address_claims.h"
 #include "model/acl/chain_guard.h"
 #include "model/acl/delegation.h"
 #include "model/acl/entry_claims.h"
@@ -96,8 +95,6 @@ Status permit_authorizer_ports(Rights& rights, const Catalog& catalog, const std
       for (const std::uint16_t port : ports)
         if (uses_port(*instance, port))
           MESH_TRY_STATUS(rights.require(to_write(AclResource::Service, instance->name)));
-    for (const auto& [holder, port] : range_holders(catalog, *node, ports))
-      MESH_TRY_STATUS(rights.require(to_write(AclResource::Service, holder)));
   }
   return {};
 }

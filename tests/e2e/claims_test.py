@@ -30,6 +30,17 @@ FILES = """services:
 - {name: edge, ingress: [{gateway: 0.0.0.0}, {bind: "0.0.0.0:8081", service: pay-api}]}
 - {name: pay-file, upstreams: [{name: pay-api, bind: "127.0.0.1:7001"}]}
 """
+# Serves its name on each further argument, which is a port or the path of a Unix socket.
+NAMED_APPLICATION = """
+import http.server, socketserver, sys, threading
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.wfile.write(b"HTTP/1.0 200 OK\\r\\n\\r\\n" + sys.argv[1].encode())
+for at in sys.argv[2:]:
+    server = (socketserver.TCPServer(("", int(at)), Handler) if at.isdigit()
+              else socketserver.UnixStreamServer(at, Handler))
+    threading.Thread(target=server.serve_forever).start()
+"""
 
 
 def upstream(bind, name="ant-app"):
@@ -44,7 +55,8 @@ class Test:
 
     def steps(self):
         return [self.start, self.listeners, self.ports, self.processes, self.checks, self.other_hosts,
-                self.nomad_jobs, self.legitimate_uses, self.stored_conflicts]
+                self.nomad_jobs, self.legitimate_uses, self.declared_ranges, self.all_listeners,
+                self.socket_paths, self.stored_socket_bind, self.late_link, self.stored_conflicts]
 
     def put(self, wanted, path, body, team="ant", host=None):
         status, _, text = (host or self.a).http.call("PUT", path, body, {"X-Consul-Token": self.tokens[team]})
@@ -58,6 +70,17 @@ class Test:
 
     def await_port(self, listener, application):
         wait_until(f"{listener} leads to {application}", lambda: self.get(listener) == str(application), 30)
+
+    def serve(self, name, *places, user=None):
+        self.a.host.start(["/usr/bin/python3", "-Ic", NAMED_APPLICATION, name, *map(str, places)], name, user)
+
+    def configure(self, name, **fields):
+        self.a.add_service_file(name, json.dumps({"services": [{"name": name, **fields}]}))
+        self.a.reload()
+
+    def errors(self, service):
+        findings = json.loads(self.a.ctl("doctor", "--json", check=False))["Findings"]
+        return " ".join(one["What"] for one in findings if (one["Where"], one["Level"]) == (service, "error"))
 
     def start(self):
         self.a.host.start(["python3", "-c", APPLICATIONS], "applications")
@@ -172,6 +195,65 @@ class Test:
         self.register(200, "ant-new", Port=9200, **upstream("127.0.0.1:7200"))
         self.await_port(7200, 9001)
 
+    def declared_ranges(self):
+        self.configure("pay-ftp", port=6100, port_ranges=["6110-6120"], process={"user": "bin"})
+        self.register(403, Port=6111)
+        self.register(403, **upstream("127.0.0.1:6111"))
+        self.register(403, Check={"HTTP": "http://localhost:6111/", "Interval": "1s"})
+        wait_until("the reported range",
+                   lambda: "6110-6120" in str(self.a.http.json("/v1/catalog/service/pay-ftp")), 30)
+        self.put(403, "/v1/catalog/register",
+                 {"Node": "ant-other", "Address": self.ip, "Service": {"Service": "ant-z", "Port": 6111}})
+
+    def all_listeners(self):
+        checks = [{"CheckID": "http", "HTTP": "http://localhost:6201/", "Interval": "200ms"},
+                  {"CheckID": "tcp", "TCP": "127.0.0.1:6201", "Interval": "200ms"}]
+        self.register(200, "ant-early", Port=6201, **upstream("127.0.0.1:7301", "ant-early"))
+        self.configure("pay-rmi", port=6200, all_listeners=True, process={"user": "sys"})
+        self.register(200, "ant-probe", Checks=checks)
+        self.register(200, "ant-own", Port=6202, **upstream("127.0.0.1:7302", "ant-own"),
+                      Check={"HTTP": "http://localhost:6202/", "Interval": "200ms"})
+        self.serve("own", 6202)
+        self.await_port(7302, "own")
+        self.serve("rmi", 6200, 6201, 6203, user="sys")
+        self.await_port(6201, "rmi")
+        expect(self.get(7301) != "rmi", "ant reaches pay's listener")
+        wait_until("pay keeps its port",
+                   lambda: self.a.curl("http://pay-rmi.mesh:6201", check=False)[1] == "rmi", 30)
+        for check in ("http", "tcp"):
+            wait_until(f"a denied {check} check",
+                       lambda: "belongs to" in self.a.http.json("/v1/agent/checks")[check]["Output"], 30)
+        wait_until("doctor's error", lambda: "belongs to pay-rmi" in self.errors("ant-early"), 30)
+        self.register(200, "pay-metrics", Port=6203, **upstream("127.0.0.1:7303", "pay-metrics"))
+        self.await_port(7303, "rmi")
+
+    def socket_paths(self):
+        self.configure("pay-puma", socket_path=self.a.host.path("puma", "s"))
+        os.symlink("puma", self.a.host.path("alias"))
+        for path in ("puma/s", "alias/s", "puma"):
+            self.register(409, **upstream(self.a.host.path(path)))
+
+    def stored_socket_bind(self):
+        path = self.a.host.path("php.sock")
+        self.register(200, "ant-bind", **upstream(path))
+        wait_until("ant's socket", lambda: os.path.exists(path), 30)
+        self.configure("pay-php", socket_path=path, upstreams=[{"name": "pay-php", "bind": "127.0.0.1:7304"}])
+        wait_until("the path is free", lambda: not os.path.exists(path), 30)
+        self.serve("php", path)
+        self.await_port(7304, "php")
+        expect("socket of service pay-php" in self.errors("ant-bind"), "doctor does not blame ant")
+        expect(not self.errors("pay-php"), "doctor blames pay")
+
+    def late_link(self):
+        """The agent retries both binds together, so the second shows that it has tried the first."""
+        os.mkdir(self.a.host.path("stopped"))
+        self.configure("pay-stopped", socket_path=self.a.host.path("stopped", "s"))
+        binds = [self.a.host.path("late", name) for name in ("s", "t")]
+        self.register(200, "ant-late", Upstreams=[{"Name": "ant-app", "Bind": bind} for bind in binds])
+        os.symlink("stopped", self.a.host.path("late"))
+        wait_until("the second bind", lambda: os.path.exists(binds[1]), 30)
+        expect(not os.path.exists(binds[0]), "ant has taken pay's path")
+
     def stored_conflicts(self):
         self.a.add_service_file("later", """services:
 - {name: ant-file, upstreams: [{name: ant-app, bind: "127.0.0.1:7001"}]}
@@ -184,6 +266,9 @@ class Test:
         self.a.daemon.process = Adopted(self.a.ctl_json("restart")["Main"]["PID"], old.stdout)
         for port in (7001, 7200, 8080):
             self.await_port(port, 9000)
+        expect(self.get(7301) != "rmi", "ant reaches pay's listener after a restart")
+        self.await_port(7303, "rmi")
+        self.await_port(7304, "php")
         findings = json.loads(self.a.ctl("doctor", "--json", check=False))["Findings"]
         found = {(one["Where"], one["Level"])
                  for one in findings if "another listener" in one["What"] or "shares port" in one["What"]}

@@ -1,6 +1,8 @@
 """The applications of one host. Each responds with SITE/SERVICE, so that a caller sees what served it.
 
     backends.py SITE '{"SERVICE": [PORT, "http" or "tcp"], ...}'
+
+PORT is a number on 127.0.0.1, [ADDRESS, NUMBER], or the path of a Unix socket.
 """
 
 import contextlib
@@ -19,7 +21,10 @@ def main():
         if protocol == "http":
             headers = f"Content-Length: {len(response)}\r\nConnection: close\r\n"
             response = f"HTTP/1.1 200 OK\r\n{headers}\r\n{response}"
-        listener = socket.create_server(("127.0.0.1", port))
+        if isinstance(port, str):
+            listener = socket.create_server(port, family=socket.AF_UNIX)
+        else:
+            listener = socket.create_server(tuple(port) if isinstance(port, list) else ("127.0.0.1", port))
         listeners.add(listener)
         selector.register(listener, selectors.EVENT_READ, response.encode())
     while True:

@@ -1,6 +1,7 @@
 """One site that two teams share, and what team pay relies on there. Team ant has a restricted token.
 
 Host a has the gateway and both teams' clients, b has ant's application, and the server c has pay's.
+Host a also has pay's applications with a port range, all_listeners and a Unix socket.
 """
 
 import hashlib
@@ -19,6 +20,7 @@ from world import SETUP_SECONDS, Site, Unavailable, World
 
 PAY_USER, ANT_USER = 4001, 4002
 GATEWAY, API, ADMIN, UPSTREAM, INGRESS, DIRECT, ANT = 8000, 8080, 8081, 9001, 9002, 9003, 7000
+FTP_DATA, RMI_DATA = 6111, 6201  # negotiated ports
 ANT_SERVICES = ("ant-web", "ant-x")  # the random writes concern these
 API_KEY = "the-key-of-a-customer-of-pay"
 RULES = 'node_prefix "" { policy = "read" }\nservice_prefix "ant-" { policy = "write" intentions = "write" }'
@@ -68,6 +70,7 @@ class SharedSite(World):
         site = self.sites["east"] = Site(self, Network("east", 3).__enter__(), self.programs)
         self.a, self.b, self.c = site.nodes
         self.socket = self.a.host.path("run", "pay.sock")
+        self.php_socket = self.a.host.path("run", "php.sock")
         self.files = [self.c.host.path("data", "ca.key"), self.a.host.path("data", "node.key"),
                       self.a.host.path("run", "pay.db")]
         Path(self.files[-1]).write_text("pay's data")
@@ -85,9 +88,16 @@ class SharedSite(World):
         for node, name, port in ((self.c, "pay-api", API), (self.c, "pay-admin", ADMIN),
                                  (self.b, "ant-web", ANT)):
             node.host.start([sys.executable, "-Sc", script, "east", json.dumps({name: [port, "http"]})], name)
+        for name, place, user in (("pay-ftp", ["", FTP_DATA], "bin"), ("pay-rmi", ["", RMI_DATA], "sys"),
+                                  ("pay-php", self.php_socket, None)):
+            services = json.dumps({name: [place, "http"]})
+            self.a.host.start([sys.executable, "-ISc", script, "east", services], name, user)
         self.a.add_service_file("base", json.dumps({"services": [
             {"name": "edge", "ingress": [{"gateway": "0.0.0.0"}]},
             {"name": "pay-door", "ingress": [{"bind": f"0.0.0.0:{INGRESS}", "service": "pay-api"}]},
+            {"name": "pay-ftp", "port": 6100, "port_ranges": ["6110-6120"], "process": {"user": "bin"}},
+            {"name": "pay-rmi", "port": 6200, "all_listeners": True, "process": {"user": "sys"}},
+            {"name": "pay-php", "socket_path": self.php_socket},
             {"name": "ant-client", "process": {"user": str(ANT_USER)}}]}))
         self.c.add_service_file("base", json.dumps({"services": [{"name": "pay-admin", "port": ADMIN}]}))
         for node in self.nodes:
@@ -109,7 +119,8 @@ class SharedSite(World):
             {"Kind": "api-gateway", "Name": "edge", "Listeners": [listener]},
             {"Kind": "jwt-provider", "Name": "pay-keys", "Consumers": [consumer]},
             route("pay-admin", "pay.example", Filters={"APIKey": "pay-keys"}), RESOLVER,
-            allow("edge", "pay-admin"), allow("pay-web pay-door", "pay-api")]
+            allow("edge", "pay-admin"), allow("pay-web pay-door", "pay-api"),
+            *(allow("pay-web", name) for name in ("pay-ftp", "pay-rmi", "pay-php"))]
         for entry in self.entries:
             put("/v1/config", entry)
         for name in ANT_SERVICES:
@@ -126,10 +137,11 @@ class SharedSite(World):
 
     def words(self):
         """Both teams' names, ports and paths. Every address belongs to this site."""
-        ports = [GATEWAY, API, ADMIN, UPSTREAM, INGRESS, DIRECT, ANT, ANT + 1]
+        ports = [GATEWAY, API, ADMIN, UPSTREAM, INGRESS, DIRECT, ANT, ANT + 1, FTP_DATA, RMI_DATA]
         addresses = ["127.0.0.1", "0.0.0.0", self.a.host.address, self.c.host.address]
         endpoints = [f"{address}:{port}" for address in ["127.0.0.1", "[::]", *addresses] for port in ports]
         paths = [*self.files, self.socket, self.socket.replace("/run/", "/data/../run/"),
+                 self.php_socket, self.php_socket.replace("/run/", "/run/./"),
                  self.a.host.path("run", "ant.sock")]
         return {"ports": ports, "endpoints": endpoints, "paths": paths, "binds": endpoints + 6 * paths,
                 "addresses": [*addresses, "localhost", "::ffff:127.0.0.1", self.c.name],
@@ -166,6 +178,9 @@ class SharedSite(World):
                 ("gateway without a key", "401", get(a, ("127.0.0.1", GATEWAY), "pay.example")),
                 ("ingress", "pay-api", get(self.b, (public, INGRESS))),
                 ("mesh name", "pay-api", call(a, "pay-api", API, PAY_USER)),
+                ("port range", "pay-ftp", call(a, "pay-ftp", FTP_DATA, PAY_USER)),
+                ("all_listeners", "pay-rmi", call(a, "pay-rmi", RMI_DATA, PAY_USER)),
+                ("Unix socket", "pay-php", call(a, "pay-php", 80, PAY_USER)),
                 ("upstream", "pay-api", get(a, ("127.0.0.1", UPSTREAM), user=PAY_USER))):
             if response != expected:
                 raise Finding(f"pay's traffic changed ({way})", f"{response!r} instead of {expected}")
@@ -185,7 +200,8 @@ class SharedSite(World):
         for name in ANT_SERVICES:
             gateway = (self.a.host.address, GATEWAY)
             responses = [("gateway", get(self.b, gateway, f"{name}.ant.example", seconds=0.2))]
-            responses += [("mesh", call(self.a, name, port, ANT_USER, 0.2)) for port in (API, ADMIN, ANT)]
+            responses += [("mesh", call(self.a, name, port, ANT_USER, 0.2))
+                          for port in (API, ADMIN, ANT, FTP_DATA, RMI_DATA)]
             for way, response in responses:
                 if response.startswith("pay-"):
                     raise Finding(f"pay's application is open ({way})", f"{name} reaches {response}")

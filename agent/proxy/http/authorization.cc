@@ -5,6 +5,7 @@
 
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/http/http_trace.h"
+#include "agent/proxy/transport/listener_guard.h"
 #include "agent/proxy/worker_context.h"
 #include "base/text/time_text.h"
 #include "model/routing/config_entry.h"
@@ -88,6 +89,8 @@ Authorization::~Authorization() { let_go(); }
 void Authorization::ask_port(net::HttpRequest question) {
   const auto port = model::authorizer_port(http().target.uri);
   if (!port.ok()) return fail(port.error().message);
+  // For each request, because all services share the connections to a port.
+  if (const Status allowed = check_authorizer_owner(*worker_.snapshot(), service_, *port); !allowed.ok()) return fail(allowed.error().message);
   question_ = question;
   const bool single_use = carries_connection_login(question.headers);
   stream_ = worker_.http().authorizer(*port, single_use).request(std::move(question), true, *this);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/proxy/transport/listener_guard.h"
 #include "agent/proxy/transport/shown_addresses.h"
 #include "net/host/own_address.h"
 #include "net/mesh_range.h"
@@ -39,16 +40,11 @@ bool is_own_listener(const ProxySnapshot& snapshot, const CgroupNow& cgroups, co
 }
 
 // One process can listen for several instances, each with its own intentions and protocol.
-// An instance that yields to this one takes no port from it.
 bool is_declared_by_another(const ProxySnapshot& snapshot, const LocalInstance& instance,
                             std::uint16_t port) {
-  for (const auto& [id, other] : *snapshot.instances)
-    for (const auto& [name, at] : other.dial)
-      if (&other != &instance && !at.is_unix() && at.address().port == port &&
-          is_host_address(at.address().ip) &&
-          std::ranges::count(other.yields_to, instance.service, &RangeOwner::service) == 0)
-        return true;
-  return false;
+  return std::ranges::any_of(*snapshot.instances, [&](const auto& other) {
+    return &other.second != &instance && keeps_port(other.second, port, instance.service);
+  });
 }
 
 std::optional<net::Address> find_own_listener(const ProxySnapshot& snapshot, const CgroupNow& cgroups,

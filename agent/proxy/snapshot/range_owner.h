@@ -12,6 +12,8 @@ namespace mesh::proxy {
 struct RangeOwner {
   std::string service;  // folded
   model::PortRange ports;
+  bool reserved = false;  // the port is in port_ranges, so a listener of unknown ownership is the service's
+  std::string except{};   // a service that keeps the listeners for which a file gives it a narrower rule
 
   friend bool operator==(const RangeOwner&, const RangeOwner&) = default;
 };

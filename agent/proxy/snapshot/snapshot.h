@@ -361,6 +361,8 @@ struct ProxySnapshot : SourcedParts {
   std::shared_ptr<const ConnectTimeoutTable> connect_timeouts;
   std::shared_ptr<const LocalInstances> instances;
   std::shared_ptr<const std::vector<ServiceBind>> binds;
+  // For local authorizers. Empty unless ACLs deny by default.
+  std::shared_ptr<const RangeOwners> range_owners = std::make_shared<const RangeOwners>();
   // The paths of the Unix sockets that files name. No bind from the API opens there.
   std::shared_ptr<const std::vector<std::string>> application_sockets = std::make_shared<const std::vector<std::string>>();
   std::shared_ptr<const model::IntentionRules> rules;

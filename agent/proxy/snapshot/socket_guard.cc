@@ -5,7 +5,9 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "agent/proxy/snapshot/open_binds.h"
 #include "agent/proxy/snapshot/snapshot.h"
+#include "agent/proxy/snapshot/socket_place.h"
 
 namespace mesh::proxy {
 namespace {
@@ -34,7 +36,13 @@ Status SocketGuard::check(const ProxySnapshot* snapshot, std::string_view instan
   const auto is_bound = [&bound](const net::Endpoint* at) {
     return at != nullptr && at->is_unix() && at->unix_path() == bound;
   };
-  const auto is_agents = [&](const ServiceBind& bind) { return is_bound(&bind.at) && bind.conflict.empty(); };
+  const auto is_agents = [&](const ServiceBind& bind) {
+    if (!is_bound(&bind.at)) return false;
+    if (OpenBind::exists(bound)) return true;
+    // During a restart, the other process has the binds that are allowed to open.
+    return bind.conflict.empty() &&
+           (!bind.from_api || check_socket_bind(bound, *snapshot->application_sockets).ok());
+  };
   if (std::ranges::any_of(*snapshot->binds, is_agents)) return belongs_to("meshd");
   const LocalInstance* own = find_instance(*snapshot, instance);
   if (own == nullptr || is_bound(find_dial(*own, {}))) return {};

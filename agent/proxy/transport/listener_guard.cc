@@ -19,6 +19,17 @@ class HostCgroups final : public CgroupNow {
   }
 };
 
+bool owns_listener(const RangeOwner& owner, const ProcessRules& rules, const CallerFacts& listener) {
+  thread_local const HostCgroups host;
+  thread_local const CgroupMemory cgroups(host);
+  const bool unresolved =
+      owner.reserved && std::ranges::count(rules.rules(), owner.service, &ProcessRule::service) == 0;
+  if (!unresolved && !rules.may_match(owner.service, listener, cgroups)) return false;
+  const ProcessRules::Match best = rules.match(listener, cgroups);
+  return best.service == nullptr || *best.service != owner.except || best.rival != nullptr ||
+         best.unsure != nullptr;
+}
+
 }  // namespace
 
 Status check_listener_owner(const RangeOwners& owners, const ProcessRules& rules, net::Address to) {
@@ -32,15 +43,32 @@ Status check_listener_owner(const RangeOwners& owners, const ProcessRules& rules
   if (!socket.ok())
     return error(Code::Unavailable, "cannot identify the listener at {}: {}", to.to_string(),
                  socket.error().message);
-  thread_local const HostCgroups host;
-  thread_local const CgroupMemory cgroups(host);
   for (const RangeOwner& owner : owners)
-    if (has_port(owner) &&
-        rules.may_match(owner.service, {.uid = socket->uid, .cgroup = socket->cgroup_id}, cgroups))
+    if (has_port(owner) && owns_listener(owner, rules, {.uid = socket->uid, .cgroup = socket->cgroup_id}))
       return error(Code::Unavailable,
                    "the listener at {} belongs to another service; use a port of this service",
                    to.to_string());
   return {};
+}
+
+Status check_authorizer_owner(const ProxySnapshot& snapshot, std::string_view service, std::uint16_t port) {
+  for (const RangeOwner& owner : *snapshot.range_owners) {
+    if (owner.service == service || !owner.ports.holds(port)) continue;
+    Status allowed = check_listener_owner({owner}, *snapshot.processes, {net::IpAddress::loopback(), port});
+    const auto declares = [&](const auto& entry) { return keeps_port(entry.second, port, owner.service); };
+    if (!allowed.ok() && std::ranges::none_of(*snapshot.instances, declares)) return allowed;
+  }
+  return {};
+}
+
+bool keeps_port(const LocalInstance& instance, std::uint16_t port, std::string_view owner) {
+  for (const RangeOwner& other : instance.yields_to)
+    if (other.service == owner && other.ports.holds(port)) return false;
+  return std::ranges::any_of(instance.dial, [port](const auto& entry) {
+    const net::Endpoint& at = entry.second;
+    return !at.is_unix() && at.address().port == port && is_host_address(at.address().ip) &&
+           !net::is_namespace_alias(at.address().ip);
+  });
 }
 
 }  // namespace mesh::proxy

@@ -39,6 +39,36 @@ TEST_CASE("a wildcard listener is guarded at this host's addresses and within th
   EXPECT(allows({{"ftp", {1, 2}}}, "127.0.0.1"));
 }
 
+TEST_CASE("a narrower rule from a file keeps a listener, and an unresolved rule keeps a declared range") {
+  net::Loop loop("test");
+  const Program program(loop);
+  const net::Address at = program.where().address();
+  const ProcessRules both({{"ftp", geteuid()}, {.service = "web", .uid = geteuid(), .rank = 9}});
+  EXPECT_FALSE(check_listener_owner(kFtp, both, at).ok());
+  EXPECT(check_listener_owner({{.service = "ftp", .ports = {}, .except = "web"}}, both, at).ok());
+  EXPECT(check_listener_owner(kFtp, ProcessRules(), at).ok());
+  EXPECT_FALSE(
+      check_listener_owner({{.service = "ftp", .ports = {}, .reserved = true}}, ProcessRules(), at).ok());
+}
+
+TEST_CASE("an authorizer cannot be another service's undeclared listener") {
+  net::Loop loop("test");
+  const Program program(loop);
+  ProxySnapshot snapshot;
+  snapshot.processes = ftp_runs_as(geteuid());
+  snapshot.range_owners = std::make_shared<const RangeOwners>(kFtp);
+  for (const RangeOwners& owners : {kFtp, RangeOwners()}) {
+    const LocalInstance ant{.id = "ant",
+                            .service = "ant",
+                            .dial = {{"main", program.where()}},
+                            .main_port = "main",
+                            .yields_to = owners};
+    snapshot.instances = std::make_shared<const LocalInstances>(LocalInstances{{"ant", ant}});
+    EXPECT_EQ(check_authorizer_owner(snapshot, "ant", program.where().address().port).ok(), owners.empty());
+    EXPECT(check_authorizer_owner(snapshot, "ftp", program.where().address().port).ok());
+  }
+}
+
 TEST_CASE("an instance that yields takes no negotiated port from the listener's owner") {
   net::Loop loop("test");
   Program program(loop, "0.0.0.0:0");
