@@ -254,14 +254,18 @@ class Applying {
   [[nodiscard]] bool is_preview() const { return run_.has("diff") || run_.has("dry-run"); }
   [[nodiscard]] bool is_written(const model::PolicyChange& change) const { return !is_preview() && change.kind != model::PolicyChange::Kind::Same; }
 
+  static std::vector<std::string> unpredictable(const Error& why) { return {fmt::format("cannot predict the effects: {}", why.message)}; }
+
   // Who may not read calls or instances still sees what would change.
   template <class Subject, class All>
   [[nodiscard]] std::vector<std::string> effects(const model::PolicyChange& change, const Subject& subject, const All& all) {
     if (!is_preview() || change.kind == model::PolicyChange::Kind::Same) return {};
     if (run_.has("dc")) return {};  // flows are not shared between datacenters
     if (!seen_) seen_ = read_flows(run_, {});
-    const auto lines = seen_->ok() ? effects_of(client_, subject, all, (*seen_)->flows) : seen_->error();
-    return lines.ok() ? *lines : std::vector<std::string>{fmt::format("cannot predict the effects: {}", lines.error().message)};
+    if (!seen_->ok()) return unpredictable(seen_->error());
+    const auto lines = effects_of(client_, subject, all, (*seen_)->flows);
+    if (!lines.ok()) return unpredictable(lines.error());
+    return *lines;
   }
 
   void tell(const std::string& name, const model::PolicyChange& change, const std::vector<std::string>& effects) {
