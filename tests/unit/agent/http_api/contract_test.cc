@@ -153,7 +153,7 @@ void hold(const std::vector<Behaviour>& behaviours) {
     const net::HttpResponse response = at.call(row.ask);
     CAPTURE(response.body);
     EXPECT_EQ(response.status, row.status);
-    EXPECT(row.has.starts_with('=') ? response.body == row.has.substr(1) : response.body.find(row.has) != std::string::npos);
+    EXPECT((row.has.starts_with('=') ? response.body == row.has.substr(1) : response.body.find(row.has) != std::string::npos));
     if (row.header.empty()) continue;
     const std::size_t colon = std::min(row.header.find(": "), row.header.size());
     const auto value = response.headers.get(row.header.substr(0, colon));
