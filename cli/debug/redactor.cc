@@ -9,6 +9,7 @@ namespace mesh::cli {
 namespace {
 
 constexpr std::size_t kSecretBytesMin = 6;  // shorter values are not searched for in free text
+constexpr std::size_t kBuildIdDigits = 40;
 
 // Field names are in lower case, without underscores, and surrounded by spaces.
 constexpr std::string_view kPublicFields =
@@ -55,6 +56,17 @@ std::string normal_field_name(std::string_view name) {
   std::string field = model::fold_name(name);
   std::erase(field, '_');
   return field;
+}
+
+bool is_metric_name(std::string_view word) {
+  return word.starts_with("meshd_") &&
+         word.find_first_not_of("abcdefghijklmnopqrstuvwxyz_") == std::string_view::npos;
+}
+
+// A crash report needs its build ID, which selects the symbol file.
+bool is_build_id(std::string_view before, std::string_view word) {
+  return before.ends_with("Build ID: ") && word.size() == kBuildIdDigits &&
+         word.find_first_not_of("0123456789abcdef") == std::string_view::npos;
 }
 
 }  // namespace
@@ -109,9 +121,9 @@ std::string Redactor::replace_matches(std::string_view text, const Regex& patter
   for (auto groups = pattern.groups_in(text); groups.size() > 1; groups = pattern.groups_in(text)) {
     const std::string_view match = groups[1];
     const auto begin = static_cast<std::size_t>(match.data() - text.data());
-    const bool metric_name = match.starts_with("meshd_") &&
-                             match.find_first_not_of("abcdefghijklmnopqrstuvwxyz_") == std::string_view::npos;
-    out.append(text.substr(0, begin)).append(metric_name || public_.contains(match) ? match : kRedacted);
+    const std::string_view before = text.substr(0, begin);
+    const bool is_public = is_metric_name(match) || is_build_id(before, match) || public_.contains(match);
+    out.append(before).append(is_public ? match : kRedacted);
     text.remove_prefix(begin + match.size());
   }
   return out.append(text);
