@@ -61,7 +61,9 @@ def execute(stage: Stage, log: Path) -> tuple[bool, str]:
     finally:
         stop(process)
     if modified := modified_files():
-        return False, f"the copy was modified: {modified}"
+        # Later stages can still run on the restored copy.
+        subprocess.run(["git", "stash", "push", "--quiet", "--include-untracked", "--message", log.name])
+        return False, f"the copy was modified: {modified} (see its git stash)"
     last_line = log.read_text(errors="replace").rstrip().rpartition("\n")[2]
     passed = stage.has_passed(status, last_line)
     return passed, "" if passed and stage.is_build else last_line

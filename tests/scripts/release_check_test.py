@@ -95,8 +95,35 @@ class ReleaseCheckTest(unittest.TestCase):
         self.check("--commit", "HEAD~", runs="")
 
     def test_a_modified_copy_proves_nothing(self):
-        self.commit(("edits", f"echo >product; {PASSES}"), ("next", PASSES))
-        self.assertRegex(self.check(status=1, runs="edits"), "edits +failed.*modified: M product")
+        self.commit(("edits", f"echo >product; touch stray; {PASSES}"),
+                    ("next", f"grep committed product && [ ! -e stray ] && {PASSES}"))
+        output = self.check(status=1, runs="edits next")
+        self.assertRegex(output, r"edits +failed.*modified: M product \?\? stray.*\nnext +passed")
+        [product] = self.folder.glob("work/*/source/product")
+        product.write_text("edited\n")
+        self.assertIn("differs from the commit: M product", self.check("--again", status=1, runs=""))
+
+    def test_unpacked_programs_are_where_a_build_folder_has_them(self):
+        layout = {"cli/meshctl": "bin", "cli/meshd-idle": "libexec/meshd", "daemon/meshd": "sbin",
+                  "daemon/meshd-server": "sbin", "daemon/steer/meshd-steer": "sbin",
+                  "daemon/netns/meshd-netns": "sbin"}
+        tree, unpacked = self.folder / "release", self.folder.resolve() / "unpacked"
+        for folder in (*layout.values(), "lib/meshd"):
+            (tree / "usr" / folder).mkdir(parents=True, exist_ok=True)
+        for program, folder in layout.items():
+            (tree / "usr" / folder / Path(program).name).write_text(program)
+        arch = subprocess.getoutput("dpkg --print-architecture 2>/dev/null")
+        name = self.folder / f"meshd-1.0.0-1-linux-{arch}"
+        shutil.make_archive(str(name), "gztar", self.folder, "release")
+        shutil.make_archive(f"{name}.symbols", "xztar", tree, "usr/lib")
+        (self.folder / "SHA256SUMS").write_text(f"0  {name.name}.tar.gz\n")
+        for _ in range(2):  # as when a stage resumes
+            subprocess.run([ROOT / "tests/release/unpack", self.folder, ROOT, unpacked], check=True)
+        for program in layout:
+            path = unpacked / program
+            self.assertEqual((path.resolve(), path.read_text()), (path, program))
+            self.assertTrue((path.parents[1] / "lib/meshd").is_dir(), program)
+        self.assertTrue((unpacked / "tests").samefile(ROOT / "tests"))
 
     def test_the_real_stages_build_first_and_follow_what_they_need(self):
         sys.path.insert(0, str(self.checkout / "scripts/release_check"))
