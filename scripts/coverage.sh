@@ -2,7 +2,8 @@
 # Line coverage for scripts/test --coverage. The counters are in mapped files, so a killed daemon loses none.
 
 configure_coverage() {
-  quick "$1" -Dcpp_link_args=-fprofile-instr-generate \
+  # meson's test of the compiler would write default.profraw into the checkout.
+  LLVM_PROFILE_FILE=/dev/null quick "$1" -Dcpp_link_args=-fprofile-instr-generate \
     -Dcpp_args='-fprofile-instr-generate=/dev/null -fcoverage-mapping -mllvm -runtime-counter-relocation'
 }
 
