@@ -50,7 +50,6 @@ class Programs:
         self.server = os.path.join(build, "daemon", "meshd-server")
         self.netns = os.path.join(build, "daemon", "netns", "meshd-netns")
         share(build)
-        share(os.path.join(os.path.realpath(self.meshd), "..", ".."))  # the programs may be links into an unpacked package
 
     def installed(self, folder):
         """Copies in one folder that every user may enter, as an installation has them."""
