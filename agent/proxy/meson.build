@@ -17,7 +17,7 @@ agent_proxy_lib = static_library('agent_proxy',
   'limits/client_key.cc', 'limits/client_rates.cc', 'http/client_address.cc', 'limits/ingress_client.cc',
   'transport/proxy_header.cc', 'listeners/proxy_header_reader.cc', 'http/filters/client_rate.cc',
   'balancing/frontends.cc', 'balancing/sessions.cc', 'listeners/negotiated.cc', 'balancing/instance_route.cc', 'explain_instance.cc', 'http/external_host.cc',
-  'listeners/connection_table.cc', 'listeners/handover.cc', 'listeners/listener_manager.cc', 'snapshot/request_limits.cc', 'snapshot/socket_guard.cc', 'snapshot/socket_place.cc', 'snapshot/open_binds.cc', 'transport/listener_guard.cc', 'listeners/direct.cc', 'http/exposed_paths.cc',
+  'listeners/connection_table.cc', 'listeners/handover.cc', 'listeners/listener_manager.cc', 'snapshot/request_limits.cc', 'snapshot/socket_guard.cc', 'snapshot/socket_place.cc', 'transport/listener_guard.cc', 'listeners/direct.cc', 'http/exposed_paths.cc',
   'udp/delivery.cc', 'udp/flow_table.cc', 'udp/inbound_tunnel.cc', 'udp/meter.cc', 'udp/pacer.cc', 'udp/router.cc', 'udp/tunnel.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, cpp_args: profile_args, dependencies: [base, model, net, federation, shared_pch])
 agent_proxy = declare_dependency(link_with: agent_proxy_lib, include_directories: root, dependencies: [base, model, net, federation])

@@ -56,7 +56,8 @@ class Test:
     def steps(self):
         return [self.start, self.listeners, self.ports, self.processes, self.checks, self.other_hosts,
                 self.nomad_jobs, self.legitimate_uses, self.declared_ranges, self.all_listeners,
-                self.socket_paths, self.stored_socket_bind, self.late_link, self.stored_conflicts]
+                self.socket_paths, self.stored_socket_bind, self.late_link, self.late_socket_link,
+                self.stored_conflicts]
 
     def put(self, wanted, path, body, team="ant", host=None):
         status, _, text = (host or self.a).http.call("PUT", path, body, {"X-Consul-Token": self.tokens[team]})
@@ -253,6 +254,17 @@ class Test:
         os.symlink("stopped", self.a.host.path("late"))
         wait_until("the second bind", lambda: os.path.exists(binds[1]), 30)
         expect(not os.path.exists(binds[0]), "ant has taken pay's path")
+
+    def late_socket_link(self):
+        """Debian's PHP-FPM links its well-known path to the real socket only after it has started."""
+        real, link = self.a.host.path("fpm8.sock"), self.a.host.path("fpm.sock")
+        self.serve("fpm", real)
+        wait_until("pay's socket", lambda: os.path.exists(real), 30)
+        os.chown(real, 4001, -1)
+        self.configure("pay-fpm", socket_path=link, upstreams=[{"name": "pay-fpm", "bind": "127.0.0.1:7305"}])
+        self.register(200, "ant-fpm", **upstream(real))
+        os.symlink(real, link)
+        self.await_port(7305, "fpm")
 
     def stored_conflicts(self):
         self.a.add_service_file("later", """services:

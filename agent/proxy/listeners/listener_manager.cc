@@ -3,7 +3,6 @@
 #include "agent/proxy/listeners/direct.h"
 #include "agent/proxy/listeners/inbound.h"
 #include "agent/proxy/listeners/outbound.h"
-#include "agent/proxy/snapshot/open_binds.h"
 #include "agent/proxy/snapshot/socket_place.h"
 #include "base/telemetry/log.h"
 #include "net/host/original_destination.h"
@@ -136,10 +135,9 @@ void ListenerManager::open_service(Listener& listener) {
     MESH_TRY_STATUS(bind.check_path(options_.reserved_paths));
     if (bind.from_api && bind.at.is_unix())  // a link may have appeared since the snapshot was built
       MESH_TRY_STATUS(check_socket_bind(bind.at.unix_path(), *worker_.snapshot()->application_sockets));
-    auto mark = bind.at.is_unix() ? std::make_unique<OpenBind>(bind.at.unix_path()) : nullptr;
     return net::StreamListener::listen(
         worker_.loop(), bind.at, {.reuse_port = bind.is_public() && !bind.exclusive, .access = bind.access},
-        [this, &bind, open = std::move(mark)](Accepted stream) { accept(&bind, std::move(stream)); });
+        [this, &bind](Accepted stream) { accept(&bind, std::move(stream)); });
   }();
   const bool failed_before = !listener.failure.empty();
   listener.failure = opened.ok() ? std::string() : opened.error().message;

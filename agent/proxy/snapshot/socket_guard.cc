@@ -1,13 +1,12 @@
 #include "agent/proxy/snapshot/socket_guard.h"
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <filesystem>
 
-#include "agent/proxy/snapshot/open_binds.h"
 #include "agent/proxy/snapshot/snapshot.h"
-#include "agent/proxy/snapshot/socket_place.h"
 
 namespace mesh::proxy {
 namespace {
@@ -18,6 +17,15 @@ bool is_same_socket_file(const std::string& a, const std::string& b) {
   struct stat second{};
   return ::stat(a.c_str(), &first) == 0 && ::stat(b.c_str(), &second) == 0 && first.st_dev == second.st_dev &&
          first.st_ino == second.st_ino;
+}
+
+// The snapshot cannot tell whether a bind is open: an application may hold its path, and a bind with a
+// conflict may not have closed yet. The file's owner can, also for the other process of a restart.
+bool may_be_open(const ServiceBind& bind) {
+  struct stat file{};
+  if (::lstat(bind.at.unix_path().c_str(), &file) != 0) return bind.conflict.empty();
+  // Applications can run as root too, and must then still win their socket from a bind.
+  return file.st_uid == ::geteuid() && (bind.conflict.empty() || file.st_uid != 0);
 }
 
 }  // namespace
@@ -36,13 +44,7 @@ Status SocketGuard::check(const ProxySnapshot* snapshot, std::string_view instan
   const auto is_bound = [&bound](const net::Endpoint* at) {
     return at != nullptr && at->is_unix() && at->unix_path() == bound;
   };
-  const auto is_agents = [&](const ServiceBind& bind) {
-    if (!is_bound(&bind.at)) return false;
-    if (OpenBind::exists(bound)) return true;
-    // During a restart, the other process has the binds that are allowed to open.
-    return bind.conflict.empty() &&
-           (!bind.from_api || check_socket_bind(bound, *snapshot->application_sockets).ok());
-  };
+  const auto is_agents = [&](const ServiceBind& bind) { return is_bound(&bind.at) && may_be_open(bind); };
   if (std::ranges::any_of(*snapshot->binds, is_agents)) return belongs_to("meshd");
   const LocalInstance* own = find_instance(*snapshot, instance);
   if (own == nullptr || is_bound(find_dial(*own, {}))) return {};
