@@ -110,6 +110,10 @@ Result<ClaimRecord> ClaimAdmission::admit_service(const std::vector<model::Check
                .restricted_checks = record_.restricted_checks};
   for (const model::CheckDefinition& check : checks) add_check(check, claims);
   MESH_TRY_STATUS(check_claims(claims));
+  if (!restricted_ && record_.restricted_checks) {  // its checks stay guarded, so their ports need approval
+    pin_listener_approvals(record_, service_, view_.local.node());
+    renew_approvals(checks);
+  }
   if (!restricted_) return record_;
   renew_approvals(checks);
   if (old_ == nullptr || old_->in_namespace || old_->instance.process != service_.instance.process)

@@ -12,7 +12,8 @@ namespace mesh::agent {
 [[nodiscard]] bool approves_listener(const LocalService& service, const LocalService& holder,
                                      std::uint16_t port, const model::Node& node);
 
-// Call it when a restricted writer changes `before`. It spells out the ports that were approved implicitly.
+// Spells out the ports of `before` that were approved implicitly. Call it before adding an approval, and when
+// a restricted writer changes the service.
 void pin_listener_approvals(ClaimRecord& record, const LocalService& before, const model::Node& node);
 // A full list drops its oldest entry.
 void approve_listener(ClaimRecord& record, std::string_view holder, std::uint16_t port);

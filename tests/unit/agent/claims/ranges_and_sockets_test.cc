@@ -5,7 +5,6 @@
 #include "agent/callers/rule_finder.h"
 #include "agent/claims/file_claims.h"
 #include "agent/claims/probe_guard.h"
-#include "agent/proxy/snapshot/open_binds.h"
 #include "agent/proxy/snapshot/socket_guard.h"
 #include "agent/proxy_config/proxy_feed.h"
 #include "net/loop/loop.h"
@@ -147,6 +146,24 @@ TEST_CASE("the listener's owner decides on a check, even before the proxy has a 
   }
 }
 
+TEST_CASE("a writer of all services approves the listener that a team's check names") {
+  SharedHost host;
+  host.configure("ftp", kAllListeners);
+  const std::string fields = "port: 7000, check: {interval: 1s, tcp: '127.0.0.1:7001'}";
+  const auto is_guarded = [&host](std::uint16_t port) {
+    const auto& services = host.view.local.services();
+    return FileClaims(host.view.local, host.view.catalog)
+        .owner_over(*services.find("ant"), *services.find("ftp"), port)
+        .has_value();
+  };
+  REQUIRE(host.accepts(fields));
+  EXPECT(is_guarded(7001));
+  REQUIRE(host.accepts(fields, model::Rights()));
+  EXPECT_FALSE(is_guarded(7000));
+  EXPECT_FALSE(is_guarded(7001));
+  EXPECT(is_guarded(7002));
+}
+
 TEST_CASE("a TCP check may name another service in DNS") {
   SharedHost host;
   host.configure("db", "port: 5432");
@@ -202,17 +219,21 @@ TEST_CASE("a file wins its socket from a stored bind") {
   EXPECT(proxy::SocketGuard().check(snapshot.get(), "php", "/absent/php.sock").ok());
 }
 
-TEST_CASE("a bind to which a later link leads is meshd's only while it is open") {
+TEST_CASE("the file's owner decides whether a later link leads to a bind or to the application") {
   const TempDir folder = TempDir::make().value();
   const std::string real = folder.file("real.sock");
   SharedHost host;
   host.configure("php", "socket_path: " + folder.file("current.sock"));
   REQUIRE(host.accepts_bind(real));
-  const auto snapshot = host.snapshot();
+  const auto before_link = host.snapshot();
+  net::Loop loop("test");
+  const auto listener = net::StreamListener::listen(loop, net::UnixPath{real}, {}, [](auto) {}).value();
   std::filesystem::create_symlink(real, folder.file("current.sock"));
-  EXPECT(proxy::SocketGuard().check(snapshot.get(), "php", real).ok());
-  const proxy::OpenBind open(real);
-  EXPECT_FALSE(proxy::SocketGuard().check(snapshot.get(), "php", real).ok());
+  EXPECT_FALSE(proxy::SocketGuard().check(before_link.get(), "php", real).ok());
+  // The bind now has a conflict, but has not closed yet.
+  EXPECT_EQ(proxy::SocketGuard().check(host.snapshot().get(), "php", real).ok(), geteuid() == 0);
+  if (::chown(real.c_str(), geteuid() + 1, getegid()) == 0)  // needs root
+    EXPECT(proxy::SocketGuard().check(before_link.get(), "php", real).ok());
 }
 
 }  // namespace mesh::agent::claims_test
