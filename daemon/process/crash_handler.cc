@@ -1,6 +1,8 @@
 #include "daemon/process/crash_handler.h"
 
+#include <dlfcn.h>
 #include <execinfo.h>
+#include <link.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -9,6 +11,7 @@
 #include <array>
 #include <atomic>
 #include <charconv>
+#include <climits>
 #include <csignal>
 #include <cstdint>
 #include <cstring>
@@ -31,6 +34,7 @@ std::array<struct sigaction, NSIG> actions_before_crash_handler;
 std::atomic<int> crash_file{-1};
 std::atomic_flag crash_reported;
 std::array<char, 65> build_id_text{};
+std::array<char, PATH_MAX> program_path{};
 
 // These functions run in the signal handler, so they must not allocate or lock.
 
@@ -39,10 +43,23 @@ void write_crash_text(int descriptor, std::initializer_list<std::string_view> pa
     if (::write(descriptor, part.data(), part.size()) < 0) return;
 }
 
-void write_fault_address(int descriptor, const void* address) {
+auto address_digits(const void* address, std::uintptr_t base = 0) {
   std::array<char, 2 * sizeof address + 1> text{};
-  std::to_chars(text.data(), &text.back(), reinterpret_cast<std::uintptr_t>(address), 16);
-  write_crash_text(descriptor, {"Address: 0x", text.data(), "\n"});
+  std::to_chars(text.data(), &text.back(), reinterpret_cast<std::uintptr_t>(address) - base, 16);
+  return text;
+}
+
+// glibc names the program after argv[0], which is still "meshd" when that has executed meshd-server.
+void write_crash_frame(int descriptor, void* frame) {
+  Dl_info symbol{};
+  link_map* object = nullptr;
+  const bool in_program = dladdr1(frame, &symbol, reinterpret_cast<void**>(&object), RTLD_DL_LINKMAP) != 0 &&
+                          object->l_name[0] == '\0';
+  if (in_program && program_path[0] != '\0')
+    write_crash_text(descriptor, {program_path.data(), "(+0x", address_digits(frame, object->l_addr).data(),
+                                  ")[0x", address_digits(frame).data(), "]\n"});
+  else
+    backtrace_symbols_fd(&frame, 1, descriptor);
 }
 
 std::uintptr_t interrupted_instruction([[maybe_unused]] const ucontext_t& context) {
@@ -74,11 +91,12 @@ void write_crash_report(int descriptor, const siginfo_t& info, std::span<void* c
   write_crash_text(descriptor, {model::kCrashCauseKey, "SIG", sigabbrev_np(info.si_signo),
                                 "\nThread: ", thread.data(), "\nBuild ID: ", build_id_text.data(), "\n"});
   // Other signals come from a process, or the processor did not report an address.
-  if (info.si_code > 0 && info.si_code != SI_KERNEL) write_fault_address(descriptor, info.si_addr);
+  if (info.si_code > 0 && info.si_code != SI_KERNEL)
+    write_crash_text(descriptor, {"Address: 0x", address_digits(info.si_addr).data(), "\n"});
   if (const std::string_view message = failed_check_message(); !message.empty())
     write_crash_text(descriptor, {"Message: ", message.substr(0, kCrashMessageBytesMax), "\n"});
   write_crash_text(descriptor, {"Backtrace:\n"});
-  backtrace_symbols_fd(frames.data(), static_cast<int>(frames.size()), descriptor);
+  for (void* frame : frames) write_crash_frame(descriptor, frame);
 }
 
 // The kernel ignores RLIMIT_CORE when it pipes a core dump to a program. The dump would delay the restart.
@@ -108,6 +126,7 @@ void on_fatal_signal(int number, siginfo_t* info, void* context) {
 
 void install_crash_handler() {
   to_hex(build_id()).copy(build_id_text.data(), build_id_text.size() - 1);
+  if (readlink("/proc/self/exe", program_path.data(), program_path.size() - 1) < 0) program_path[0] = '\0';
   static const SignalStack stack;
   void* frame = nullptr;
   backtrace(&frame, 1);  // the first call loads the unwinder, which allocates
