@@ -1,7 +1,7 @@
 // The command table of a program: one description of every verb, flag, argument and example, from which the parser, -h,
 // --help, the man page, the completions and docs/reference/cli.md are made. meshctl's table is meshctl() below, that of the
 // daemons stands in daemon/. To add a verb to meshctl: add a Command to the list of its noun in cli/commands/ and, for
-// a new noun, that list to meshctl() in cli/command_table.cc.
+// a new noun, that list to meshctl() in cli/command_table.cc and the noun to a topic in cli/guidance/signposts.cc.
 //
 // All strings are literals that live for ever; the table is immutable and may be read by any thread.
 #pragma once
@@ -58,10 +58,18 @@ struct Command {
   std::vector<Flag> aliases = {};  // other spellings of its flags and arguments, from add_spellings(); `run` never sees them
 };
 
-// One row of a grouped overview.
+// A group of commands, which `PROGRAM help NAME` describes.
 struct Topic {
-  std::string_view title;
+  std::string_view name;
+  std::string_view summary;
   std::vector<std::string_view> nouns;  // the first words of its commands
+  std::string_view advice = {};         // how to choose among them
+};
+
+// A command of Consul, and what to do instead.
+struct Equivalent {
+  std::string_view consul;
+  std::string_view advice;
 };
 
 struct Program {
@@ -72,6 +80,9 @@ struct Program {
   std::vector<Command> commands;  // in the order of the help, nouns together
   int manual_section = 1;         // 8 for daemons
   std::vector<Topic> topics = {};  // empty: the overview lists every command
+  std::vector<std::string_view> first_commands = {};  // the paths that an overview of topics begins with
+  std::vector<std::string_view> listing_nouns = {};   // NOUN without a subcommand means NOUN list
+  std::vector<Equivalent> equivalents = {};
 };
 
 [[nodiscard]] const Program& meshctl();
@@ -85,7 +96,7 @@ struct Parsed {
   std::map<std::string, std::vector<std::string>, std::less<>> flags{};
   std::vector<std::string> arguments{};
   bool help = false;
-  std::string noun{};  // with help and no command: only the commands that begin with it; empty: the overview
+  std::string noun{};  // with help and no command: only the commands that begin with it, or those of a topic; empty: the overview
 };
 
 // The value of a flag, the last one given.

@@ -1,4 +1,5 @@
 #include "cli/commands/commands.h"
+#include "cli/guidance/signposts.h"
 #include "cli/spellings.h"
 
 namespace mesh::cli {
@@ -56,20 +57,6 @@ std::vector<Command> all_commands() {
   return all;
 }
 
-std::vector<Topic> help_topics() {
-  return {{"Cluster", {"cluster", "members", "nodes", "token", "backup", "snapshot", "migrate"}},
-          {"Federation", {"peer"}},
-          {"This host", {"join", "leave", "wait", "dns", "nomad", "kubernetes", "validate", "reload", "restart", "identity"}},
-          {"Services", {"services", "health", "drain", "undrain", "maint", "adopt", "capture"}},
-          {"Routing", {"apply", "config", "routes", "api", "canary", "rollout"}},
-          {"Access control", {"intentions", "egress", "acl", "login", "logout"}},
-          {"Encryption", {"ca", "certificates", "https", "keyring", "workload"}},
-          {"KV and locks", {"kv", "lock", "sessions", "watch"}},
-          {"Observability", {"status", "ui", "summary", "top", "traffic", "tap", "connections", "flows", "graph", "tax", "history"}},
-          {"Troubleshooting", {"problems", "doctor", "explain", "whoami", "logs", "debug"}},
-          {"Other", {"version", "completion"}}};
-}
-
 }  // namespace
 
 const Program& meshctl() {
@@ -91,7 +78,10 @@ const Program& meshctl() {
                  {.name = "tls-server-name", .value = "NAME", .help = "name in the agent's certificate (env: MESHD_TLS_SERVER_NAME)"},
                  {.name = "help", .help = "show this command's help"}},
       .commands = all_commands(),
-      .topics = help_topics()};
+      .topics = help_topics(),
+      .first_commands = first_commands(),
+      .listing_nouns = {"services", "intentions", "sessions", "certificates"},
+      .equivalents = consul_equivalents()};
   return program;
 }
 

@@ -4,6 +4,7 @@
 #include <map>
 
 #include "base/ascii.h"
+#include "cli/adopt/watch.h"
 #include "cli/invocation.h"
 #include "model/policy/service_intentions.h"
 #include "model/routing/config_entry.h"
@@ -69,6 +70,7 @@ class Completer {
  public:
   explicit Completer(std::span<const std::string> words) : current_(words.back()) {
     auto typed = words.first(words.size() - 1);
+    wants_topic_ = typed.size() == 1 && typed.front() == "help";
     if (!typed.empty() && typed.front() == "help") typed = typed.subspan(1);
     std::size_t path_words = 0;
     for (std::size_t i = 0; i < typed.size(); ++i) {
@@ -89,6 +91,8 @@ class Completer {
       offer_flags();
     } else {
       offer_subcommands();
+      if (wants_topic_)
+        for (const Topic& topic : meshctl().topics) offer(std::string(topic.name), topic.summary);
       if (command_ != nullptr && arguments_.size() < command_->arguments.size())
         offer_argument_values(command_->arguments[arguments_.size()].name);
     }
@@ -157,7 +161,8 @@ class Completer {
 
   void offer_flag_values(const Flag& flag) {
     for (const std::string_view choice : flag.choices) offer_value(choice);
-    for (const std::string_view name : {"service", "source", "destination", "from", "to"})
+    if (flag.name == "from" || flag.value == "SOURCE") return offer_callers();
+    for (const std::string_view name : {"service", "source", "destination", "to"})
       if (flag.name == name) offer_services();
     if (flag.name == "node") offer_nodes();
   }
@@ -166,8 +171,18 @@ class Completer {
     const std::string_view path = command_->path;
     if (path == "services deregister") {
       offer_from_agent("/v1/agent/services", {});
-    } else if (argument == "SERVICE" || argument == "SOURCE" || argument == "DESTINATION") {
+    } else if (argument == "SERVICE" || argument == "DESTINATION") {
       offer_services();
+    } else if (argument == "SOURCE") {
+      offer_callers();
+    } else if (argument == "UNIT" || argument == "TARGET") {
+      for (const std::string& unit : running_units())
+        if (unit.ends_with(".service")) offer_value(unit);
+    } else if ((path.starts_with("kv ") || path == "lock") && (argument == "KEY" || argument == "PREFIX")) {
+      offer_keys(current_);
+      if (const std::string folder = only_folder(); !folder.empty()) offer_keys(folder);
+    } else if (argument == "SHELL") {
+      for (const std::string_view shell : kCompletionShells) offer_value(shell);
     } else if (argument == "NODE" || argument == "SERVER" || path == "cluster replace") {
       offer_nodes();
     } else if (path.starts_with("config ") && argument == "KIND") {
@@ -178,11 +193,34 @@ class Completer {
     }
   }
 
-  void offer_services() { offer_from_agent("/v1/catalog/services?registered&stale", {}); }
+  bool offer_services() { return offer_from_agent("/v1/catalog/services?registered&stale", {}); }
   void offer_nodes() { offer_from_agent("/v1/catalog/nodes?stale", "Node"); }
 
-  // Offers the keys of an object, or `field` of each item of a list.
-  void offer_from_agent(const std::string& path, std::string_view field) {
+  // Services, and node/NAME for the processes of no service.
+  void offer_callers() {
+    const std::string nodes = value_prefix_ + "node/";
+    if (!current_.starts_with(nodes)) {
+      if (!offer_services()) return;
+      offer(nodes, "processes of no service");
+      if (only_folder().empty()) return;
+    }
+    value_prefix_ = nodes;
+    offer_nodes();
+  }
+
+  // Offers the keys and folders that start with `prefix`, but not the contents of those folders.
+  void offer_keys(const std::string& prefix) {
+    offer_from_agent("/v1/kv/" + url_escape(prefix, "/") + "?keys&separator=/&stale", {});
+  }
+
+  // A shell appends a space to a single candidate. If that is a folder, its contents must be offered too.
+  [[nodiscard]] std::string only_folder() const {
+    return offered_.size() == 1 && offered_.begin()->first.ends_with('/') ? offered_.begin()->first : "";
+  }
+
+  // Offers the keys of an object, or the items of a list, or `field` of each item. False if the request
+  // fails.
+  bool offer_from_agent(const std::string& path, std::string_view field) {
     Parsed parsed;
     for (const char* name :
          {"address", "secret-file", "dc", "ca-file", "client-cert", "client-key", "tls-server-name"})
@@ -190,9 +228,16 @@ class Completer {
     parsed.flags["timeout"] = {std::string(kCompletionTimeout)};
     Invocation run(std::move(parsed));
     const Result<JsonValue> response = run.get_json(path);
-    if (!response.ok()) return;
+    if (!response.ok()) return false;
     for (const auto& member : response->members()) offer_value(member.first);
-    for (const JsonValue& item : response->items()) offer_value(item.string_at(field));
+    for (const JsonValue& item : response->items()) {
+      if (field.empty()) {
+        offer_value(item.string().value_or(""));
+      } else {
+        offer_value(item.string_at(field));
+      }
+    }
+    return true;
   }
 
   std::string current_;
@@ -202,7 +247,8 @@ class Completer {
   std::map<std::string, std::vector<std::string>> flags_;
   const Flag* pending_flag_ = nullptr;  // the current word is its value
   bool flags_ended_ = false;
-  std::string value_prefix_;  // "--name=" if the current word starts with it
+  bool wants_topic_ = false;  // the current word follows "help"
+  std::string value_prefix_;  // what precedes each value: "--name=", "node/" or both
   std::map<std::string, std::string_view> offered_;
 };
 

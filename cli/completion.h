@@ -2,6 +2,7 @@
 // __complete`, which prints the candidates. Main thread only.
 #pragma once
 
+#include <array>
 #include <optional>
 #include <span>
 #include <string>
@@ -10,6 +11,7 @@
 namespace mesh::cli {
 
 inline constexpr std::string_view kCompleteCommand = "__complete";
+inline constexpr std::array<std::string_view, 3> kCompletionShells = {"bash", "zsh", "fish"};
 
 // Nothing if `shell` is not bash, zsh or fish.
 [[nodiscard]] std::optional<std::string_view> completion_script(std::string_view shell);

@@ -56,33 +56,45 @@ void append_columns(std::string& out, const Items& items, Left left, Right right
     out += fmt::format("  {:<{}}  {}\n", left(item), width, wrap_help(right(item), width + 4));
 }
 
+std::string described_commands(const std::vector<const Command*>& commands) {
+  std::string out;
+  append_columns(
+      out, commands, [](const Command* c) { return c->path; }, [](const Command* c) { return c->summary; });
+  return out;
+}
+
 // The commands whose path starts with `prefix`, with their summaries.
 std::string command_list(const Program& program, std::string_view prefix) {
   std::vector<const Command*> listed;
   for (const Command& command : program.commands)
     if (command.path.starts_with(prefix)) listed.push_back(&command);
-  std::string out;
-  append_columns(
-      out, listed, [](const Command* c) { return c->path; }, [](const Command* c) { return c->summary; });
-  return out;
+  return described_commands(listed);
 }
 
 std::string topic_overview(const Program& program) {
-  std::string out =
-      fmt::format("{0}: {1}\n\nUsage: {0} COMMAND [SUBCOMMAND] [FLAGS]\n\n", program.name, program.summary);
+  std::vector<const Command*> first;
+  for (const std::string_view path : program.first_commands)
+    for (const Command& command : program.commands)
+      if (command.path == path) first.push_back(&command);
+  std::string out = fmt::format(
+      "Usage: {0} COMMAND [SUBCOMMAND] [FLAGS]\n\nSet up a service mesh, and then check it:\n{1}\n"
+      "For the other commands, run '{0} help TOPIC':\n",
+      program.name, described_commands(first));
   append_columns(
-      out, program.topics, [](const Topic& topic) { return topic.title; },
-      [](const Topic& topic) { return fmt::format("{}", fmt::join(topic.nouns, ", ")); });
-  std::string flags = "Common flags:";  // as many as fit on one line
-  for (const Flag& flag : program.common) {
-    const std::string item = fmt::format(" [{}]", flag_usage(flag));
-    if (flag.name != "help" && flags.size() + item.size() <= kHelpColumns) flags += item;
-  }
-  out += '\n' + flags;
+      out, program.topics, [](const Topic& topic) { return topic.name; }, [](const Topic& topic) { return topic.summary; });
   return out + fmt::format(
-                   "\n\n'{0} COMMAND --help' shows a command's subcommands, flags and examples.\n"
-                   "'{0} help {1}' describes every command and the exit codes.\n{2}",
+                   "\n'{0} COMMAND --help' shows a command's flags, such as --json, and examples.\n"
+                   "'{0} help {1}' lists every command, the common flags and the exit codes.\n{2}",
                    program.name, kAllCommands, kManualLine);
+}
+
+std::string topic_page(const Program& program, const Topic& topic) {
+  std::vector<const Command*> listed;
+  for (const std::string_view noun : topic.nouns)
+    for (const Command& command : program.commands)
+      if (noun_of(command) == noun) listed.push_back(&command);
+  return fmt::format("{}\n\n{}\n{}{}'{} COMMAND --help' shows a command's flags and examples.\n", topic.summary,
+                     described_commands(listed), topic.advice, topic.advice.empty() ? "" : "\n\n", program.name);
 }
 
 // The common flags that the command does not describe itself.
@@ -101,7 +113,7 @@ std::string markdown_index(const Program& program) {
       CHECK(std::ranges::count(program.commands, noun, noun_of) != 0, "a topic lists the unknown command {}", noun);
       links.push_back(fmt::format("[{0}](#{0})", noun));
     }
-    out += fmt::format("| {} | {} |\n", topic.title, fmt::join(links, ", "));
+    out += fmt::format("| {} | {} |\n", topic.summary, fmt::join(links, ", "));
   }
   return out;
 }
@@ -167,10 +179,13 @@ std::string usage_line(const Program& program, const Command& command) {
 
 std::string overview_text(const Program& program, std::string_view noun) {
   if (noun.empty() && !program.topics.empty()) return topic_overview(program);
+  if (const auto topic = std::ranges::find(program.topics, noun, &Topic::name); topic != program.topics.end())
+    return topic_page(program, *topic);
   const bool all = noun.empty() || noun == kAllCommands;
   std::string out = all ? fmt::format("{0}: {1}\n\nUsage: {0} COMMAND [FLAGS]\n\n", program.name, program.summary)
                         : fmt::format("Usage: {} {} SUBCOMMAND [FLAGS]\n\n", program.name, noun);
   out += command_list(program, all ? "" : fmt::format("{} ", noun));
+  if (std::ranges::count(program.listing_nouns, noun) != 0) out += "\nThe default subcommand is 'list'.\n";
   out += "\nCommon flags:\n";
   append_columns(out, program.common, flag_usage, flag_help);
   if (all) out += fmt::format("\nExit status:\n  {}\n", wrap_help(program.exit_status, 2));

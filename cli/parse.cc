@@ -8,31 +8,11 @@
 #include <deque>
 #include <optional>
 
-#include "base/near_miss.h"
 #include "cli/command.h"
+#include "cli/guidance/unknown_command.h"
 
 namespace mesh::cli {
 namespace {
-
-std::string suggestion(std::string_view word, const std::vector<std::string_view>& known) {
-  const auto near = near_miss(word, known);
-  return near ? fmt::format("; did you mean '{}'?", *near) : std::string();
-}
-
-std::string suggestion_or(std::string_view word, const std::vector<std::string_view>& known, std::string otherwise) {
-  std::string near = suggestion(word, known);
-  return near.empty() ? std::move(otherwise) : near;
-}
-
-std::vector<std::string_view> words_of(std::string_view path) {
-  std::vector<std::string_view> words;
-  while (!path.empty()) {
-    const auto space = path.find(' ');
-    words.push_back(path.substr(0, space));
-    path = space == std::string_view::npos ? std::string_view() : path.substr(space + 1);
-  }
-  return words;
-}
 
 struct Match {
   const Command* command = nullptr;
@@ -57,38 +37,17 @@ bool is_noun(std::string_view word, const Program& program) {
 
 bool asks_help(std::string_view word) { return word == "--help" || word == "-h" || word == "help"; }
 
-// 'help', 'help NOUN', 'help COMMAND' and 'NOUN --help'; a command's own --help is one of its flags.
+// 'help', 'help TOPIC', 'help NOUN', 'help COMMAND' and 'NOUN --help'; a command's own --help is one of its flags.
 std::optional<Parsed> help_of(std::span<const std::string> words, const Program& program) {
   const bool first = words.empty() || asks_help(words.front());
   const auto rest = first && !words.empty() ? words.subspan(1) : words;
   const Match match = find_command(rest, program);
   if (first && match.command != nullptr) return Parsed{.command = match.command, .help = true};
-  if (first && !rest.empty() && rest.front() == kAllCommands) return Parsed{.help = true, .noun = rest.front()};
+  if (first && !rest.empty() && (rest.front() == kAllCommands || std::ranges::count(program.topics, std::string_view(rest.front()), &Topic::name) != 0))
+    return Parsed{.help = true, .noun = rest.front()};
   const bool noun = !rest.empty() && is_noun(rest.front(), program);
   if (!first && (!noun || match.command != nullptr || rest.size() < 2 || !asks_help(rest[1]))) return std::nullopt;
   return Parsed{.help = true, .noun = noun ? rest.front() : std::string()};
-}
-
-// REQUIRES words.
-Error no_such_command(std::span<const std::string> words, const Program& program) {
-  if (words.front().starts_with('-'))
-    return error(Code::Invalid, "the command comes first, then its flags: '{} COMMAND {}'", program.name, words.front());
-  std::size_t known = 0;  // words that some command begins with
-  std::vector<std::string_view> next;
-  for (const Command& command : program.commands) {
-    const auto path = words_of(command.path);
-    const auto same = static_cast<std::size_t>(std::mismatch(path.begin(), path.end(), words.begin(), words.end()).first - path.begin());
-    if (same > known) known = same, next.clear();
-    if (same == known && std::find(next.begin(), next.end(), path[same]) == next.end()) next.push_back(path[same]);
-  }
-  if (known == 0 && words.front() == "peering")  // Consul's name, which is closer to "keyring"
-    return error(Code::Invalid, "unknown command 'peering'; see 'meshctl peer --help'");
-  if (known == 0)
-    return error(Code::Invalid, "unknown command '{}'{}", words.front(),
-                 suggestion_or(words.front(), next, fmt::format("; see '{} --help'", program.name)));
-  const std::string noun = fmt::format("{}", fmt::join(words.first(known), " "));
-  if (words.size() == known || asks_help(words[known])) return error(Code::Invalid, "'{}' needs a subcommand: {}", noun, fmt::join(next, ", "));
-  return error(Code::Invalid, "'{}' has no subcommand '{}'{}", noun, words[known], suggestion_or(words[known], next, fmt::format("; choose from {}", fmt::join(next, ", "))));
 }
 
 std::vector<Flag> flags_of(const Program& program, const Command& command) {
@@ -140,7 +99,7 @@ Error unknown_word(const Program& program, const Command& command, const std::ve
   for (const Flag& flag : flags_of(program, command)) known.push_back(fmt::format("--{}", flag.name));
   const std::vector<std::string_view> views(known.begin(), known.end());
   return error(Code::Invalid, "'{}' has no flag '{}'{}", command.path, word,
-               suggestion_or(word.substr(0, word.find('=')), views, fmt::format("; see '{} {} --help'", program.name, command.path)));
+               suggestion(word.substr(0, word.find('=')), views, fmt::format("; see '{} {} --help'", program.name, command.path)));
 }
 
 // An alias's values go to the flag that it stands for, or to an entry named after its argument.
@@ -217,8 +176,11 @@ std::string environment_value(const char* name) {
 Result<Parsed> parse(std::span<const std::string> words, const Program& program) {
   if (auto help = help_of(words, program)) return std::move(*help);
   if (words.size() == 1 && words.front() == "--version" && is_noun("version", program)) return parse(std::vector<std::string>{"version"}, program);
-  const Match match = find_command(words, program);
-  if (match.command == nullptr) return no_such_command(words, program);
+  Match match = find_command(words, program);
+  const bool noun_alone = words.size() == 1 || words[1].starts_with('-');
+  if (noun_alone && std::ranges::count(program.listing_nouns, std::string_view(words.front())) != 0)
+    match = {find_command(std::vector<std::string>{words.front(), "list"}, program).command, 1};
+  if (match.command == nullptr) return unknown_command(words, program);
   const auto rest = words.subspan(match.words);
   return parse_command(program, *match.command, std::vector<std::string>(rest.begin(), rest.end()));
 }

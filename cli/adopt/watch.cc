@@ -40,7 +40,7 @@ std::string instances_of(std::string_view name, std::span<const std::string> uni
   return found;
 }
 
-std::vector<std::string> running_units(const net::CgroupTree& tree) {
+std::vector<std::string> units_in_tree(const net::CgroupTree& tree) {
   std::set<std::string> units;
   for (const std::uint64_t id : tree.ids())
     if (const net::Cgroup* group = tree.find(id); group != nullptr && !group->unit.empty()) units.insert(group->unit);
@@ -129,12 +129,17 @@ Result<std::string> find_unit(std::string_view wanted, std::span<const std::stri
   return error(Code::NotFound, "no unit {0} runs on this host; check 'systemctl status {0}', or list the running units with 'systemctl --type=service'", unit);
 }
 
+std::vector<std::string> running_units() {
+  const auto root = net::CgroupTree::find_root();
+  return root ? units_in_tree(net::CgroupTree::read(*root)) : std::vector<std::string>();
+}
+
 Result<Sight> watch_unit(WatchOptions options) {
   if (geteuid() != 0) return error(Code::Denied, "inspecting another process's sockets requires root");
   const auto root = net::CgroupTree::find_root();
   if (!root) return error(Code::Io, "cgroup v2 is required to identify units, but is not mounted on this host");
   const net::CgroupTree tree = net::CgroupTree::read(*root);
-  MESH_TRY(unit, find_unit(options.unit, running_units(tree)));
+  MESH_TRY(unit, find_unit(options.unit, units_in_tree(tree)));
   const std::vector<const net::Cgroup*> folders = tree.find_units(unit);
   std::vector<std::uint64_t> ids;
   for (const net::Cgroup* folder : folders) std::ranges::copy(tree.ids_of(*folder), std::back_inserter(ids));

@@ -5,6 +5,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/function.h"
 #include "base/result.h"
@@ -20,6 +21,9 @@ inline constexpr Duration kLookPause = milliseconds(1);  // at least; and nine t
 // The unit that is meant: with or without its ending, or a template. units: all that run. Errors: NotFound, with the near miss or what to
 // try. Pure.
 [[nodiscard]] Result<std::string> find_unit(std::string_view wanted, std::span<const std::string> units);
+
+// The units that have a control group on this host. Needs no root; empty without control groups (version 2).
+[[nodiscard]] std::vector<std::string> running_units();
 
 struct WatchOptions {
   std::string unit;  // as the user wrote it

@@ -14,8 +14,13 @@ Status show_version(Invocation& run) {
 }
 
 Status completion(Invocation& run) {
-  const std::string format = run.flag("format", "bash");
+  const bool names_shell = run.argument_count() > 0;
+  if (names_shell && run.has("format"))
+    return error(Code::Invalid, "'completion' has both SHELL and --format; specify only one");
+  const std::string format = names_shell ? run.argument(0) : run.flag("format", "bash");
   const auto script = completion_script(format);
+  if (names_shell && !script)
+    return error(Code::Invalid, "there is no completion for the shell '{}'; choose from {}", format, fmt::join(kCompletionShells, ", "));
   run.print(script ? std::string(*script) : completion_text(meshctl(), format));
   return {};
 }
@@ -34,11 +39,13 @@ std::vector<Command> completion_commands() {
   format.choices.insert(format.choices.begin() + 1, {"zsh", "fish"});
   return {{.path = "completion",
            .summary = "Generate shell completion, the man page or a reference",
-           .details = "The scripts complete commands and flags, and the names of services, nodes and\n"
-                      "config entries if the agent responds within 500ms. The package installs them.",
+           .details = "The scripts complete commands, flags and running systemd units. If the agent\n"
+                      "responds within 500ms, they also complete services, nodes, keys and config\n"
+                      "entries. The package installs them.",
+           .arguments = {{.name = "SHELL", .help = "bash, zsh or fish; the same as --format", .optional = true}},
            .flags = {format},
            .examples = {{"meshctl completion > /etc/bash_completion.d/meshctl", "install Bash completion for all users"},
-                        {"meshctl completion --format fish > ~/.config/fish/completions/meshctl.fish", "install fish completion for this user"}},
+                        {"meshctl completion fish > ~/.config/fish/completions/meshctl.fish", "install fish completion for this user"}},
            .run = completion}};
 }
 

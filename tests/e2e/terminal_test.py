@@ -179,6 +179,18 @@ class Terminal:
         absent = f"--address unix:{self.folder}/none"
         expect(complete(f"meshctl services show {absent} ") == [], "names without an agent")
 
+        for key in ("app/db/host", "app/db/port", "app/name", "apple"):
+            self.piped("kv", "put", key, "1")
+        wait_until("keys", lambda: complete("meshctl kv get ap") == ["app/", "apple"], 20)
+        expect(complete("meshctl kv get app/") == ["app/db/", "app/name"], "a folder's contents")
+        expect(complete("meshctl kv delete app/d") == ["app/db/", "app/db/host", "app/db/port"],
+               "a single folder must come with its contents, or the shell appends a space")
+        node = "node/" + self.dev.http.json("/v1/agent/self")["Config"]["NodeName"]
+        expect({"node/", "web"} <= set(complete("meshctl intentions allow ")), "callers")
+        expect(complete("meshctl intentions allow no") == ["node/", node], "the prefix node/")
+        expect(complete("meshctl tap --from=node/") == [node], "a node as a flag's value")
+        expect(complete("meshctl intentions allow web no") == [], "a node is no destination")
+
 
 def main():
     steps = Steps()
