@@ -21,7 +21,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 QUICKSTART = ROOT / "docs/quickstart.md"
 TIMEOUT = 30
 # A reader takes time to type. The test instead repeats read-only commands until a change has taken effect.
-READ_ONLY = ("curl ", "meshctl api usage", "meshctl explain ", "meshctl https list", "meshctl top")
+READ_ONLY = ("curl ", "meshctl api usage", "meshctl explain ", "meshctl https list", "meshctl top",
+             "pg_isready ")
 
 
 @dataclasses.dataclass
