@@ -1,6 +1,9 @@
 all:
   vars:
     meshd_package_dir: /srv/packages/meshd
+    # To install from a signed repository, replace that line with these:
+    # meshd_repository_url: https://packages.example.com/meshd
+    # meshd_repository_key: /srv/packages/meshd-key.asc
   children:
     meshd_servers:
       hosts:
@@ -12,4 +15,6 @@ all:
         meshd_allowed_services: [web]
         meshd_config:
           services:
-            - {name: web, port: 8080}
+            - name: web
+              port: 8080
+              check: {tcp: "127.0.0.1:8080"}

@@ -1,5 +1,9 @@
 # Folder on the control node with one version of the .deb or .rpm files. If empty, the hosts' repositories are used.
 meshd_package_dir: ""
+# URL of a repository that packaging/repository wrote, to add to each host. If empty, the role adds none.
+meshd_repository_url: ""
+# File on the control node with that repository's ASCII-armored public key. Hosts never download the key.
+meshd_repository_key: ""
 # Version to install from a repository, such as 0.1.0-1. If empty, the newest.
 meshd_version: ""
 

@@ -3,14 +3,14 @@
     name: "{{ meshd_packages | product(['=' ~ meshd_version if meshd_version else '']) | map('join') | list }}"
     state: "{{ 'present' if meshd_version else 'latest' }}"
     update_cache: true
-  when: not meshd_package_dir and meshd_format == 'deb'
+  when: meshd_from_repository | bool and meshd_format == 'deb'
 
 - name: Install from a dnf repository
   ansible.builtin.dnf:
     name: "{{ meshd_packages | product(['-' ~ meshd_version if meshd_version else '']) | map('join') | list }}"
     state: "{{ 'present' if meshd_version else 'latest' }}"
     update_cache: true
-  when: not meshd_package_dir and meshd_format == 'rpm'
+  when: meshd_from_repository | bool and meshd_format == 'rpm'
 
 - name: Install from package files
   when: meshd_package_dir | length > 0 and not ansible_check_mode

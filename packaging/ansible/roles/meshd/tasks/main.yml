@@ -1,6 +1,10 @@
 - name: Detect the package manager
   ansible.builtin.import_tasks: platform.yml
 
+- name: Add the package repository
+  ansible.builtin.include_tasks: repository.yml
+  when: meshd_repository_url | length > 0
+
 - name: Look for the packages
   ansible.builtin.command:
     argv: "{{ meshd_formats[meshd_format].query + meshd_packages }}"

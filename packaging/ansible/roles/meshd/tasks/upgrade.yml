@@ -5,6 +5,10 @@
   ansible.builtin.import_tasks: check_host.yml
   when: meshd_precheck | bool
 
+- name: Add the package repository
+  ansible.builtin.include_tasks: repository.yml
+  when: meshd_repository_url | length > 0
+
 # The package replaces the running daemon gracefully.
 - name: Upgrade the packages
   ansible.builtin.import_tasks: install.yml
