@@ -30,6 +30,8 @@ subdir('torture')
 test('release_check', find_program('release/check_test.py'))
 test('release_mbedtls_pin', find_program('release/mbedtls_pin_test.py'))
 test('release_sign', requires, args: ['[sign]', '[sign-test]', '--', files('release/sign_test.py')], timeout: 60)
+test('release_repository', requires, args: ['root', 'namespaces', '[sign]', '[sign-test]', '--', files('release/repository_test.py')], timeout: 120)
+test('release_provision', requires, args: [needs_hosts, '[sign]', '[dnf-test]', '--', files('release/provision_test.py')], suite: 'full', timeout: 400)
 test('release_dnf', requires, args: [needs_hosts, '[dnf-test]', '--', files('release/dnf_test.py')], suite: 'full', timeout: 120)
 
 steer_agent = executable('steer_agent', 'e2e/steer_agent.cc', include_directories: root, implicit_include_directories: false,
@@ -157,6 +159,7 @@ e2e_tests = {
   'public_api': {'needs': needs_bpf + ['[http]'], 'full': true},
   'quickstart': {'needs': needs_hosts + ['[http]']},
   'partial_proxy': {},
+  'readme': {'needs': needs_bpf + ['[programs]']},
   'reap': {'needs': ['root'], 'full': true},
   'reload': {},
   'replication_setting': {},
