@@ -8,7 +8,9 @@
 #include <fstream>
 #include <map>
 
+#include "base/hash.h"
 #include "base/os/file.h"
+#include "storage/table_format.h"
 #include "tests/sim/sim_tables.h"
 #include "tests/test.h"
 #include "tests/unit/task_shortage.h"
@@ -267,6 +269,41 @@ TEST_CASE("tables of another cluster and tables in use are refused with the reas
   REQUIRE_FALSE(refused.ok());
   EXPECT_EQ(outcome_of(refused), Code::Precondition);
   EXPECT_NE(error_text(refused).find("another data directory"), std::string::npos);
+}
+
+TEST_CASE("tables that were found corrupt while in use do not open again") {
+  const TempDir dir = TempDir::make().value();
+  const RocksTablesOptions options{dir.file("tables"), cluster(1)};
+  {
+    RocksTables tables(options);
+    REQUIRE(tables.open().ok());
+    tables.distrust();
+  }
+  const auto opened = RocksTables(options).open();
+  EXPECT_EQ(outcome_of(opened), Code::Corrupt);
+  EXPECT_NE(error_text(opened).find("DAMAGED marks corruption"), std::string::npos);
+}
+
+// A server discards corrupt tables, which must not happen to those of a newer release.
+TEST_CASE("tables of a newer format are unsupported, not corrupt") {
+  Bytes body = encode_meta({}).substr(sizeof(std::uint64_t));
+  ++body[3];  // the low byte of the version
+  Bytes meta;
+  append_be64(meta, xxh3_64(body));
+  EXPECT_EQ(outcome_of(decode_meta(meta + body)), Code::Unsupported);
+}
+
+TEST_CASE("a row that was changed, truncated or moved is corrupt") {
+  const Bytes stored = encode_row_value(1, "key", "value");
+  EXPECT_EQ(decode_row_value(1, "key", stored).value(), "value");
+  EXPECT_EQ(outcome_of(decode_row_value(2, "key", stored)), Code::Corrupt);
+  EXPECT_EQ(outcome_of(decode_row_value(1, "other", stored)), Code::Corrupt);
+  for (std::size_t at = 0; at < stored.size(); ++at) {
+    Bytes changed = stored;
+    ++changed[at];
+    EXPECT_EQ(outcome_of(decode_row_value(1, "key", changed)), Code::Corrupt);
+    EXPECT_EQ(outcome_of(decode_row_value(1, "key", ByteView(stored).substr(0, at))), Code::Corrupt);
+  }
 }
 
 TEST_CASE("a flipped bit in a table file is an error, never other rows") {

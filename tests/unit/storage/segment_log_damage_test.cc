@@ -412,6 +412,52 @@ TEST_CASE("a log that is not ours, not whole or too new is refused with file and
   }
 }
 
+void change_header(Bytes& segment, void (*change)(SegmentHeader&)) {
+  SegmentHeader header = decode_segment_header(ByteView(segment).substr(0, kLogPageBytes)).value();
+  change(header);
+  segment.replace(0, kLogPageBytes, encode_segment_header(header));
+}
+
+TEST_CASE("a segment of another cluster is rejected, and the log is not changed") {
+  Files files = write_appends(90).files;
+  files.erase(fmt::format("/data/log/{}", kSpareFileName));  // every open removes it
+  change_header(files.at(segment_path(2)), [](SegmentHeader& header) { header.cluster_id = Uuid(); });
+  sim::SimDisk disk{Rng(1)};
+  load(disk, files);
+  const auto opened = SegmentLog(disk, test_options()).open();
+  EXPECT_EQ(outcome_of(opened), Code::Precondition);
+  EXPECT_NE(error_text(opened).find("0002.log, offset 0: belongs to cluster 00000000-"), std::string::npos);
+  EXPECT(files_of(disk) == files);
+}
+
+TEST_CASE("a segment header with a number that could overflow is corrupt") {
+  EXPECT(decode_segment_header(encode_segment_header({.first_batch = kLogNumberMax})).ok());
+  EXPECT_EQ(outcome_of(decode_segment_header(encode_segment_header({.first_batch = kLogNumberMax + 1}))), Code::Corrupt);
+}
+
+TEST_CASE("intact segments that do not continue the snapshot are damage, and yield no entries") {
+  const Written written = write_appends(10);
+  const raft::Entry& last = written.model.entries.back();
+  for (const raft::LogPosition base : {raft::LogPosition{last.index + 5, last.term}, {last.index - 5, last.term + 1}}) {
+    CAPTURE(base.index.value());
+    sim::SimDisk disk{Rng(1)};
+    load(disk, written.files);
+    {
+      const auto control = HardStateFile::open(disk, test_options().folder).value();
+      ControlRecord record = control->record();
+      record.base.position = base;
+      REQUIRE(control->save(record).ok());
+    }
+    SegmentLog log(disk, test_options());
+    const auto recovered = log.open();
+    REQUIRE(recovered.ok());
+    EXPECT(recovered->damaged);
+    EXPECT(recovered->entries.empty());
+    EXPECT(recovered->base.position == base);
+    check_repairable(disk, *recovered);
+  }
+}
+
 TEST_CASE("a full disk refuses writes, keeps reads and hard state, and works again once there is space") {
   sim::SimDisk disk{Rng(1)};
   SegmentLog log(disk, test_options());
