@@ -172,9 +172,10 @@ Status ClaimAdmission::check_rival(const Claim& wanted, const HeldClaim& rival) 
   const auto& [held, holder] = rival;
   // A registration that replaces a file's service gains no right to listen on its socket.
   if (held.kind == Claim::Kind::Socket)
-    return listener_taken(wanted, holder->instance.name.empty()
-                                      ? "an application"
-                                      : model::holder_text(writer_, holder->instance.name));
+    return error(Code::Conflict, "cannot listen on {}: it would block the socket of {}; choose another path",
+                 wanted.text(),
+                 holder->instance.name.empty() ? "an application"
+                                               : model::holder_text(writer_, holder->instance.name));
   if (holder == old_ || held.kind == Claim::Kind::OwnListeners) return {};  // see FileClaims::owners_over()
   const bool listeners = wanted.kind == Claim::Kind::Listener && held.kind == Claim::Kind::Listener;
   return listeners ? check_listener(wanted, held, *holder) : check_port(wanted, held, *holder);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "agent/claims/conflict_check.h"
 #include "agent/identity/certificate_keeper.h"
 #include "model/cluster/migration.h"
 #include "model/names.h"
@@ -48,6 +49,9 @@ std::optional<AbsenceCause> instance_cause(const model::Catalog& catalog, const 
   const model::ServiceInstance& instance = *view.instance;
   const std::string which = fmt::format("{} on {}", instance.id, view.node->name);
   const std::string_view origin = model::migration_origin(*view.node);
+  if (catalog.check(view.node->id, conflict_check_id(instance.id)) != nullptr)
+    return AbsenceCause{fmt::format("{} receives no calls, because {}", which, kPortConflictReason),
+                        std::string(kPortConflictFix)};
   if (instance.ports.empty() && !model::has_udp_ports(instance))
     return AbsenceCause{which + " has no port", "set port in its definition"};
   if (origin == model::kFromConsulAgent || origin == model::kFromHold)
@@ -125,6 +129,8 @@ void explain_local_instances(const RegistrationFacts& facts, const std::string& 
     steps.push_back(warning({"certificate", service},
                             "other hosts cannot call its instances on this host: " + cause->why, cause->fix));
   for (const model::ServiceInstance* instance : instances_here(facts.view, service)) {
+    if (facts.view.catalog.check(facts.view.local.node().id, conflict_check_id(instance->id)) != nullptr)
+      continue;
     const auto local = facts.snapshot.instances->find(instance->id);
     if (!instance->ports.empty() && local != facts.snapshot.instances->end() && local->second.dial.empty())
       steps.push_back(warning({"instances", fmt::format("{} on {}", instance->id, facts.snapshot.node_name)},

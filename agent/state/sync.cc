@@ -1,7 +1,10 @@
 #include "agent/state/sync.h"
 
 #include <algorithm>
+#include <map>
+#include <set>
 
+#include "agent/claims/conflict_check.h"
 #include "agent/claims/file_claims.h"
 #include "base/mutant.h"
 #include "model/acl/address_claims.h"
@@ -56,7 +59,7 @@ class Differ {
       return std::move(plan_);
     }
     compare_node();
-    compare_services();
+    compare_services(find_displaced());
     compare_checks();
     find_removals();
     return std::move(plan_);
@@ -84,14 +87,26 @@ class Differ {
     plan_.outputs_only = false;
   }
 
-  void compare_services() {
+  // Also fills conflicts_.
+  std::set<std::string_view> find_displaced() {
     const FileClaims files(local_, catalog_);
+    std::set<std::string_view> displaced;
+    for (const auto& [id, service] : local_.services()) {
+      if (service.draining || !files.displaces(service)) continue;
+      displaced.insert(service.instance.id);
+      const model::Check check = conflict_check_of(local_.node().id, service.instance);
+      if (!local_.checks().contains(check.check_id)) conflicts_.emplace(check.check_id, check);
+    }
+    return displaced;
+  }
+
+  void compare_services(const std::set<std::string_view>& displaced) {
     for (const auto& [id, service] : local_.services()) {
       if (full()) return;
       if (service.draining) continue;
       const model::ServiceInstance* present = catalog_.instance(local_.node().id, id);
       model::ServiceInstance wanted = wanted_instance(service.instance, service.revision > synced_ ? nullptr : present);
-      if (files.displaces(service)) {  // or capture could send the winner's callers to it
+      if (displaced.contains(service.instance.id)) {  // or capture could send the winner's callers to it
         wanted.port = 0;
         wanted.ports.clear();
         std::erase_if(wanted.tagged_addresses, [](const auto& tag) { return model::is_udp_tag(tag.first); });
@@ -139,14 +154,17 @@ class Differ {
   }
 
   void compare_checks() {
-    for (const auto& [id, check] : local_.checks()) {
-      if (full()) return;
-      const model::Check* present = catalog_.check(local_.node().id, id);
-      if (present != nullptr && same_row(check.row, *present)) continue;
-      bytes_ += encode(check.row).size();
-      registration().checks.push_back(check.row);
-      if (present == nullptr || !check_update_can_wait(check.row, *present)) plan_.outputs_only = false;
-    }
+    for (const auto& [id, check] : local_.checks()) compare_check(check.row);
+    for (const auto& [id, check] : conflicts_) compare_check(check);
+  }
+
+  void compare_check(const model::Check& wanted) {
+    if (full()) return;
+    const model::Check* present = catalog_.check(local_.node().id, wanted.check_id);
+    if (present != nullptr && same_row(wanted, *present)) return;
+    bytes_ += encode(wanted).size();
+    registration().checks.push_back(wanted);
+    if (present == nullptr || !check_update_can_wait(wanted, *present)) plan_.outputs_only = false;
   }
 
   [[nodiscard]] bool is_given_up(const model::ServiceInstance* present) const {
@@ -161,7 +179,8 @@ class Differ {
       if (plan_.removals.size() < kSyncRemovalsMax) remove(present->id, {});
     }
     for (const model::Check* present : catalog_.checks_on(local_.node().id)) {
-      const bool keep = present->check_id == model::kSerfHealth || present->owner != model::Owner::Agent || local_.checks().contains(present->check_id);
+      const bool keep = present->check_id == model::kSerfHealth || present->owner != model::Owner::Agent || local_.checks().contains(present->check_id) ||
+                        conflicts_.contains(present->check_id);
       const bool goes_along = is_given_up(catalog_.instance(local_.node().id, present->service_id));
       if (!keep && !goes_along && plan_.removals.size() < kSyncRemovalsMax) remove({}, present->check_id);
     }
@@ -179,6 +198,7 @@ class Differ {
   const LocalState& local_;
   const model::Catalog& catalog_;
   const std::uint64_t synced_;
+  std::map<std::string, model::Check, model::NameLess> conflicts_;  // by check ID
   SyncPlan plan_;
   std::size_t bytes_ = 0;  // of the rows in the registration
 };

@@ -79,6 +79,9 @@ class Test:
         self.a.add_service_file(name, json.dumps({"services": [{"name": name, **fields}]}))
         self.a.reload()
 
+    def statuses(self, service):
+        return [check["Status"] for check in self.a.http.json(f"/v1/health/checks/{service}")]
+
     def errors(self, service):
         findings = json.loads(self.a.ctl("doctor", "--json", check=False))["Findings"]
         return " ".join(one["What"] for one in findings if (one["Where"], one["Level"]) == (service, "error"))
@@ -225,6 +228,13 @@ class Test:
             wait_until(f"a denied {check} check",
                        lambda: "belongs to" in self.a.http.json("/v1/agent/checks")[check]["Output"], 30)
         wait_until("doctor's error", lambda: "belongs to pay-rmi" in self.errors("ant-early"), 30)
+        wait_until("a critical check", lambda: self.statuses("ant-early") == ["critical"], 30)
+        advice = self.a.ctl("explain", "ant-app", "ant-early", check=False)
+        expect("its port belongs to another service" in advice and "does not resolve" not in advice, advice)
+        self.register(200, "ant-moved", Port=6203)
+        wait_until("a critical check", lambda: self.statuses("ant-moved") == ["critical"], 30)
+        self.register(200, "ant-moved", Port=6204)
+        wait_until("the end of the conflict", lambda: self.statuses("ant-moved") == [], 30)
         self.register(200, "pay-metrics", Port=6203, **upstream("127.0.0.1:7303", "pay-metrics"))
         self.await_port(7303, "rmi")
 
