@@ -209,9 +209,12 @@ Status status(const cli::Parsed& parsed) {
   const bool helper = helper_answers(socket_path(parsed));
   const std::vector<Outsider> outsiders = ExposureGuard(bpf_folder(parsed)).outsiders();
   if (!parsed.flags.contains("json")) {
-    print(stdout, fmt::format("mode       {}\nhelper     {}\nlisteners  {}\ndns        udp {}, tcp {}\nsteered    {}\nqueries    {}\nrefused    {}\n",
-                              enum_text(mode), helper ? "running" : "not running", now.listeners, now.dns_udp ? "yes" : "no",
-                              now.dns_tcp ? "yes" : "no", now.steered_total, now.dns_questions_total, now.refused_total));
+    print(stdout, fmt::format("mode       {}\nhelper     {}\n", enum_text(mode), helper ? "running" : "not running"));
+    if (mode == Mode::Nftables)
+      print(stdout, "listeners  not counted in this mode; 'nft list ruleset' shows the rules\n");
+    else
+      print(stdout, fmt::format("listeners  {}\ndns        udp {}, tcp {}\nsteered    {}\nqueries    {}\nrefused    {}\n", now.listeners,
+                                now.dns_udp ? "yes" : "no", now.dns_tcp ? "yes" : "no", now.steered_total, now.dns_questions_total, now.refused_total));
     for (const Outsider& one : outsiders)
       print(stdout, fmt::format("bypassed   {} to {}port {}: {}\n", one.from.to_string(), one.udp ? "UDP " : "", one.port,
                                 one.udp ? cli::count_phrase(one.connections, "datagram", "datagrams") : cli::count_phrase(one.connections, "connection", "connections")));
