@@ -244,7 +244,7 @@ std::vector<Command> token_commands() {
            .summary = "Create a join token for new hosts",
            .details = "Requires root or group mesh on a server, or a token with acl:write. Prints only\n"
                       "the token, so the output can be piped. The token is a secret and is shown only\n"
-                      "once.",
+                      "once. On the new host, run 'meshctl join --token-file -' and paste it.",
            .flags = {{.name = "server", .help = "join the host as a server"},
                      {.name = "ephemeral", .help = "remove the hosts permanently once they are down for reap.ephemeral_after (default: 5m)"},
                      {.name = "services", .value = "PATTERNS", .help = "services the host may register, such as web,api-* (default: all)"},

@@ -12,7 +12,7 @@ std::vector<Topic> help_topics() {
            .summary = "List or remove hosts, back up, peer, migrate from Consul",
            .nouns = {"cluster", "members", "nodes", "backup", "snapshot", "peer", "migrate"},
            .advice = "A backup restores a cluster that has lost all its servers. A snapshot returns\n"
-                     "a running cluster to an earlier state."},
+                     "a running cluster to an earlier state; save one before an upgrade."},
           {.name = "hosts",
            .summary = "Join, leave, reload or restart; set up DNS, Kubernetes, Nomad",
            .nouns = {"token", "join", "wait", "dns", "validate", "reload", "restart", "leave", "identity",
@@ -26,7 +26,7 @@ std::vector<Topic> help_topics() {
            .summary = "Routes, timeouts, retries, canaries, gateways and APIs",
            .nouns = {"apply", "config", "routes", "canary", "api", "rollout"},
            .advice = "Routes, timeouts, retries, canaries and gateways are config entries. Write them\n"
-                     "in a file for 'meshctl apply', or change one with 'meshctl config edit'."},
+                     "in a file for 'meshctl apply -f', or change one with 'meshctl config edit'."},
           {.name = "access",
            .summary = "Allow or deny calls, block egress, manage API tokens, sign in",
            .nouns = {"intentions", "egress", "acl", "login", "logout"},
