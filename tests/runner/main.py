@@ -23,7 +23,7 @@ RESULTS = "test-results.json"
 OUTPUT_LINES = 60
 POLL_SECONDS = 0.02
 SILENCE_SECONDS = 60
-SANITIZER_SLOWDOWN = 1.5
+SANITIZER_SLOWDOWNS = {"address": 1.5, "thread": 3.0}
 
 
 class Results(dict):
@@ -122,7 +122,7 @@ def run_tests(tests, options):
           + (f", {len(earlier)} ran earlier" if earlier else ""))
     options.tally.writelines(f"{verdict}\n" for verdict in earlier.values())
     settings = {option["name"]: option["value"] for option in suite.introspect(build, "intro-buildoptions")}
-    slowdown = SANITIZER_SLOWDOWN if "address" in settings.get("b_sanitize", "") else 1.0
+    slowdown = SANITIZER_SLOWDOWNS.get(settings.get("b_sanitize", "").partition(",")[0], 1.0)
     schedule = Schedule(due, read_costs(), len(os.sched_getaffinity(0)), slowdown)
     numbers = itertools.count(1)
 
