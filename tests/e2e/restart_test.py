@@ -10,6 +10,7 @@ import json
 import os
 import resource
 import signal
+import socket
 import sys
 import time
 
@@ -19,6 +20,34 @@ from manager import Adopted, Manager, become_subreaper
 from mesh import ECHO, MeshHost, open_port, run_steps
 
 FAILURE_DETECTION_SECONDS = 10  # gossip would mark a silent host as failed sooner
+
+# Follows docs/internals/formats/restart.md, but responds to the first poll with the packet in its argument.
+# The attached policy has an intention with a field that no release knows.
+FUTURE_MAIN = """
+import os, socket, sys
+def field(number, value):
+    return bytes([number << 3 | 2, len(value)]) + value
+old = socket.socket(fileno=3)
+old.setblocking(True)
+for prepared_or_loaded in (5, 14):
+    old.recv(99)
+    old.send(bytes([0, 8, prepared_or_loaded]))
+old.recv(99)
+os.remove(sys.argv[1])
+main = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+main.bind(sys.argv[1])
+main.listen()
+pid = bytes(os.getpid() >> shift & 127 | 128 * (shift < 28) for shift in range(0, 35, 7))
+old.send(bytes([0, 8, 7]) + field(3, bytes([8]) + pid))
+draining = main.accept()[0]
+draining.recv(9999)
+intention = field(1, b"id") + field(3, b"a") + field(4, b"b") + bytes([0xF8, 0x7F, 1])
+policy = os.memfd_create("policy")
+os.write(policy, field(1, bytes([8, 5]) + field(2, b"id") + field(3, intention)))
+socket.send_fds(draining, [bytes.fromhex(sys.argv[2])], [policy])
+while draining.recv(9999):
+    pass
+"""
 
 
 class Restarts:
@@ -36,7 +65,10 @@ class Restarts:
             "traffic": [self.replacements, self.drain_timeout, self.draining_limit, self.plain_restart,
                         self.without_servers],
             "failures": [self.bad_configuration, self.bad_binary, self.rollback, self.concurrent_restart,
-                         self.slow_successor, self.access, self.remote_address, self.main_process_dies],
+                         self.slow_successor, self.wrong_response, self.few_descriptors, self.access,
+                         self.remote_address, self.draining_process_stops, self.main_process_dies,
+                         self.stop_during_replacement, self.failed_rollback, self.newer_main_process,
+                         self.systemd_without_notify],
             "policy": [self.intention, self.default_action, self.failed_export, self.revoked_certificate,
                        self.main_process_hangs, self.revoked_root, self.removed_node],
         }[self.options.part]
@@ -47,6 +79,11 @@ class Restarts:
         self.agent.enter(self.server)
         self.streams = Streams(self.server.host, self.agent.host)
         return "clients on the server's host call services on the agent's host"
+
+    def start_agent(self, *through):
+        self.agent.start_daemon("agent", through)
+        wait_until("the proxy and main.sock", lambda: self.agent.ctl("restart", "--status", check=False)
+                   and self.agent.curl("http://site.mesh:8080/", check=False)[0] == 0, 30, 0.05)
 
     def follow(self, host):
         """Makes host.daemon the current main process."""
@@ -194,7 +231,8 @@ class Restarts:
             expect(first.process.wait(30) == 1, first.log_text())
         return "a second command is rejected while the first is in progress"
 
-    def slow_successor(self):
+    @contextlib.contextmanager
+    def stalled_restart(self):
         """The script responds with Prepared, waits for Load, and then stalls until the gate closes."""
         gate = self.agent.host.path("slow-gate")
         os.mkfifo(gate)
@@ -203,19 +241,104 @@ class Restarts:
         with self.installed(f'exec {sys.executable} -c "{script}"'):
             command = self.agent.host.start(self.restart_command(self.agent), "restart")
             with open(gate, "w"):
-                end = time.monotonic() + FAILURE_DETECTION_SECONDS
-                while time.monotonic() < end:
-                    for host in self.hosts:
-                        host.curl("http://site.mesh:8080/")
-                    expect(self.server.members()[self.agent.name] == 1, "the host was marked as failed")
-                    time.sleep(0.5)
+                yield command
             expect(command.process.wait(60) == 1, command.log_text())
+        os.remove(gate)
+
+    def slow_successor(self):
+        with self.stalled_restart():
+            end = time.monotonic() + FAILURE_DETECTION_SECONDS
+            while time.monotonic() < end:
+                for host in self.hosts:
+                    host.curl("http://site.mesh:8080/")
+                expect(self.server.members()[self.agent.name] == 1, "the host was marked as failed")
+                time.sleep(0.5)
         self.follow(self.agent)
         return "DNS, gossip and the proxy keep working while the successor loads"
+
+    def wrong_response(self):
+        """The script responds with Prepared to every request, including Start."""
+        script = ("import socket; s = socket.socket(fileno=3); s.setblocking(True); "
+                  "[s.send(bytes([0, 8, 5])) for _ in iter(lambda: s.recv(99), b'')]")
+        with self.installed(f'exec {sys.executable} -c "{script}"'):
+            self.expect_failure(self.agent, "unexpected response")
+        self.follow(self.agent)
+        self.agent.curl("http://site.mesh:8080/")
+        return "a successor that does not report that it serves is rolled back"
+
+    def few_descriptors(self):
+        pid = self.agent.daemon.pid
+        limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (len(os.listdir(f"/proc/{pid}/fd")) + 20, limits[1]))
+        self.expect_failure(self.agent, "too few file descriptors")
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+        self.agent.curl("http://site.mesh:8080/")
+        return "a replacement that could lose a listener does not start"
+
+    def draining_process_stops(self):
+        self.streams.open(["download", "grpc"])
+        self.restart(self.agent)
+        self.replaced[-1].send_signal(signal.SIGTERM)
+        self.streams.expect_cut()
+        self.expect_drained()
+        self.agent.curl("http://site.mesh:8080/")
+        return "SIGTERM ends a drain, and the main process keeps serving"
+
+    def stop_during_replacement(self):
+        path = self.agent.host.path("run", "watchdog")
+        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+            manager.bind(path)
+            self.start_agent("env", f"NOTIFY_SOCKET={path}", "WATCHDOG_USEC=400000")
+            with self.stalled_restart() as command:
+                with contextlib.suppress(BlockingIOError):
+                    while True:
+                        manager.recv(4096, socket.MSG_DONTWAIT)
+                manager.settimeout(30)
+                for _ in range(2):
+                    expect(manager.recv(4096) == b"WATCHDOG=1", "the watchdog is not fed")
+                self.agent.daemon.process.send_signal(signal.SIGTERM)
+                expect(self.agent.daemon.process.wait(30) == 0, self.agent.daemon.log_tail())
+        expect("stopped during the replacement" in command.log_text(), command.log_text())
+        return "a daemon that waits for its successor feeds the watchdog and obeys SIGTERM"
+
+    def failed_rollback(self):
+        self.start_agent()
+        self.agent.daemon.allow_exit(1)
+        data = self.agent.host.path("data")
+        with self.stalled_restart() as command:
+            os.rename(data, f"{data}-moved")
+        expect("and so did the rollback" in command.log_text(), command.log_text())
+        expect(self.agent.daemon.process.wait(30) == 1, self.agent.daemon.log_tail())
+        os.rename(f"{data}-moved", data)
+        return "the daemon exits with an error, so that its service manager starts it again"
+
+    def newer_main_process(self):
+        script = self.agent.host.path("future_main.py")
+        with open(script, "w") as out:
+            out.write(FUTURE_MAIN)
+        main_socket = self.agent.host.path("run", "main.sock")
+        failed, policy = "000803", "00080a3001"
+        for packet, reason in [(failed, "rejected the request"), (policy, "a feature of a newer release")]:
+            self.start_agent()
+            with self.installed(f"exec {sys.executable} {script} {main_socket} {packet}"):
+                self.expect_failure(self.agent, "stopped during the replacement")
+            self.agent.daemon.process.wait(30)
+            expect(reason in self.agent.daemon.log_text(), self.agent.daemon.log_tail())
+        return "a draining process that does not understand the policy exits"
+
+    def systemd_without_notify(self):
+        self.start_agent("sh", "-c", 'SYSTEMD_EXEC_PID=$$ exec "$@"', "sh")
+        self.expect_failure(self.agent, "set Type=notify")
+        return "systemd would stop the successor, so the replacement does not start"
 
     def access(self):
         mode = os.stat(self.agent.host.path("run", "main.sock")).st_mode & 0o777
         expect(mode == 0o600, f"main.sock has mode {mode:o}")
+        with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as client:
+            client.settimeout(30)
+            client.connect(self.agent.host.path("run", "main.sock"))
+            client.send(bytes([0, 8, 8]))  # Commit
+            expect(b"unexpected request" in client.recv(999), "a request for a successor was accepted")
         return "only the daemon's user and root can open main.sock"
 
     def remote_address(self):
