@@ -1,3 +1,5 @@
+#include <filesystem>
+
 #include "base/clock.h"
 #include "net/crypto/passphrase_key.h"
 #include "server/backup/backup_restore.h"
@@ -75,6 +77,38 @@ TEST_CASE("an interrupted restore can be repeated, and a completed one is never 
   EXPECT(rig.server->state().catalog().removal(image.state.catalog().servers().front()->node_id) != nullptr);
 }
 
+TEST_CASE("a snapshot is not accepted as a backup") {
+  EXPECT(error_text(decrypt_backup(model::kSnapshotMagic, kPassphrase)).starts_with("this is a snapshot"));
+}
+
+TEST_CASE("a backup without a CA is corrupt") {
+  Backup backup;
+  backup.manifest.ca_key = CaKey::make().text();
+  State state;
+  REQUIRE(
+      state.change({model::kTableCluster, {}, encode(model::Cluster{.id = std::string(kCluster)})}, 1).ok());
+  state.loaded_at(1);
+  SavedState saved(state);
+  for (Bytes piece = saved.next(); !piece.empty(); piece = saved.next()) backup.snapshot += piece;
+  EXPECT_EQ(error_text(open_backup(backup)), "the snapshot does not contain a cluster with a CA");
+}
+
+TEST_CASE("a restore under an agent's name or with an expired CA writes nothing") {
+  const TempDir dir = TempDir::make().value();
+  ClusterImage image = open_backup(backup_of_new_cluster(dir)).value();
+  const model::Node agent{.id = model::NodeId("11111111-0000-4000-8000-000000000000"), .name = "agent"};
+  REQUIRE(image.state.change({model::kTableNodes, agent.id.text(), encode(agent)}, 9).ok());
+  const auto restore = [&](std::string name, WallTime now) {
+    const RestoreTarget target{dir.file("restored"), std::move(name), "127.0.0.1:8300",
+                               [](const CreatedCluster&) { return Status(); }};
+    return outcome_of(restore_server(image, target, now));
+  };
+  EXPECT_EQ(restore("", wall_now()), Code::Invalid);
+  EXPECT_EQ(restore("agent", wall_now()), Code::Conflict);
+  EXPECT_EQ(restore("server", image.state.catalog().roots().front()->not_after), Code::Precondition);
+  EXPECT(!std::filesystem::exists(dir.file("restored")));
+}
+
 TEST_CASE("a new cluster shares no key and no member with the original") {
   const TempDir dir = TempDir::make().value();
   Backup backup = backup_of_new_cluster(dir);
@@ -102,6 +136,27 @@ TEST_CASE("a new cluster has no ACME certificate, and needs the HMAC key again")
   REQUIRE_EQ(copy.config_count(), 1);
   EXPECT(copy.config_entry(gateway.kind, "edge")->listeners.front().tls.acme->external_account ==
          model::AcmeExternalAccount{.key_id = "id"});
+}
+
+TEST_CASE("a new cluster has no inline certificate and no query that belongs to a session") {
+  using model::ConfigKind;
+  const TempDir dir = TempDir::make().value();
+  State state = open_backup(backup_of_new_cluster(dir)).value().state;
+  for (const ConfigKind kind : {ConfigKind::InlineCertificate, ConfigKind::HttpRoute}) {
+    const model::ConfigEntry entry{.kind = kind, .name = "shop"};
+    REQUIRE(state.change({config_table(kind), config_key(kind, entry.name), encode(entry)}, 9).ok());
+  }
+  for (const std::string session : {"", "held"}) {
+    model::PreparedQuery query;
+    query.id = "query" + session;
+    query.session = session;
+    REQUIRE(state.change({model::kTableQueries, query.id, encode(query)}, 9).ok());
+  }
+  const model::Catalog copy = copy_as_new_cluster(state, wall_now()).value().state.catalog();
+  EXPECT(copy.config_entry(ConfigKind::InlineCertificate, "shop") == nullptr);
+  EXPECT(copy.config_entry(ConfigKind::HttpRoute, "shop") != nullptr);
+  EXPECT(copy.queries().find("queryheld") == nullptr);
+  EXPECT(copy.queries().find("query") != nullptr);
 }
 
 }  // namespace mesh::server::backup_test
