@@ -111,6 +111,18 @@ TEST_CASE("at the end the newest version and its age are written") {
   EXPECT(loaded->fresh_at == kThen + hours(1));
 }
 
+TEST_CASE("a successor that cannot get its predecessor's policy does not fall back on the cache") {
+  CacheRig rig;
+  const auto cache = rig.open();
+  cache->changed(catalog_of(1, 5), kThen);
+  REQUIRE(net::wait_for(rig.loop, [&] { return cache->counts().writes_total == 1; }));
+  const auto fail = []() -> Result<std::vector<model::RowChange>> { return error(Code::Timeout, "no response"); };
+  CatalogCache successor(rig.loop, *rig.disk,
+                         {.data_dir = rig.folder.path(), .cluster_id = std::string(kCluster), .predecessor = {fail}});
+  EXPECT(!successor.load().has_value());
+  EXPECT(rig.open()->load().has_value());
+}
+
 TEST_CASE("a damaged file, and that of another cluster, count as none and are replaced") {
   CacheRig rig;
   auto cache = rig.open();

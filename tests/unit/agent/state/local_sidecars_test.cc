@@ -76,6 +76,27 @@ TEST_CASE("a served sidecar has a port, a row and checks, which go with its serv
   EXPECT_EQ(rows(restarted(local, false)).size(), 1);
 }
 
+TEST_CASE("a sidecar does not take the ID of a service") {
+  LocalState local = host(true);
+  REQUIRE(local.add_service({.id = "a-sidecar-proxy", .name = "other"}, {}).ok());
+  EXPECT(error_text(add(local, "a", "{}")).starts_with("another service on this host has the sidecar's ID"));
+  EXPECT_EQ(local.services().size(), 1);
+}
+
+TEST_CASE("a sidecar, its checks and its maintenance survive new settings and a new registration") {
+  LocalState local = host(true);
+  REQUIRE(add(local, "a", "{}").ok());
+  REQUIRE(local.begin_maintenance("a-sidecar-proxy", "work").ok());
+  REQUIRE(add(local, "a", "{}").ok());
+  EXPECT_EQ(local.checks().size(), 3);
+  model::ServiceDefinition settings{.name = "api"};
+  settings.process.user = "4001";
+  REQUIRE(local.configure_settings({settings}, {}, {}).ok());
+  EXPECT_EQ(local.services().find("a")->instance.process->user, "4001");
+  EXPECT_EQ(rows(local).size(), 2);
+  EXPECT_EQ(local.checks().size(), 3);
+}
+
 TEST_CASE("an allocation's sidecar never listens on the host, and drains after it is deregistered") {
   LocalState local = host(true);
   const std::string id = nomad_id();
