@@ -75,7 +75,8 @@ class MeshApi:
     def start(self):
         self.a.add_service_file("web", f"services: [{{name: web, process: {{user: '{WEB_USER}'}}}}]")
         self.a.add_service_file("ui", UI_SETTINGS)
-        self.b.add_service_file("ui", "ui: {enabled: false}\nhttp_config: {block_endpoints: [/v1/mesh/tax]}")
+        self.b.add_service_file("ui", "ui: {enabled: false}\n"
+                                      "http_config: {block_endpoints: [/v1/mesh/tax, /v1/agent/maintenance]}")
         self.c.add_service_file("all", "services: [{name: api, port: 8001, protocol: http},"
                                        " {name: vault, port: 5432}]")
         self.c.host.start(["python3", "-m", "http.server", "8001", "-d", self.c.conf_dir], "api")
@@ -177,6 +178,8 @@ class MeshApi:
         request(self.c, f"connections?node={self.a.name}", token=token, status=403)
         request(self.c, f"tap?node={self.b.name}", token=token, status=403)
         expect("blocked" in request(self.a, f"tax?node={self.b.name}", status=403), "http_config is ignored")
+        denial = request(self.a, f"drain?node={self.b.name}&force", method="POST", status=403)
+        expect("blocked" in denial, f"a drain bypasses the blocked maintenance endpoint: {denial}")
         request(self.a, "doctor?node=nowhere", status=404)
         request(self.a, f"explain?node={self.c.name}", status=400)
         request(self.c, f"tap?node={self.a.name}", status=403)  # root on an agent is not root elsewhere

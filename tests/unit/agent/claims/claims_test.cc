@@ -22,6 +22,13 @@ TEST_CASE("a cgroup rule takes no process from another service") {
   EXPECT(record->except_users == ListOf<std::uint32_t>{70});
 }
 
+TEST_CASE("a cgroup rule is rejected if it cannot exclude the users of all other services") {
+  Host host;
+  for (std::size_t uid = 1; uid <= kClaimListMax + 1; ++uid)
+    host.store(fmt::format("s{}", uid), fmt::format(R"("Process":{{"User":"{}"}})", uid));
+  EXPECT(error_text(host.admit("ant", R"("Process":{"Unit":"ant.service"})")).starts_with("more than"));
+}
+
 TEST_CASE("a stored conflict is reported, can be registered again, and keeps its winner") {
   const std::string fields =
       R"("Port":80,"Process":{"User":"70"},"Upstreams":[{"Name":"db","Bind":"127.0.0.1:9"}])";

@@ -2,6 +2,7 @@
 
 #include <filesystem>
 
+#include "agent/callers/caller_watch.h"
 #include "agent/callers/rule_finder.h"
 #include "agent/claims/file_claims.h"
 #include "agent/claims/probe_guard.h"
@@ -170,6 +171,75 @@ TEST_CASE("a TCP check may name another service in DNS") {
   REQUIRE(host.accepts("check: {interval: 1s, tcp: 'db.mesh:5432'}"));
   for (const char* target : {"127.128.0.9:5432", "198.51.100.1:5432"})
     EXPECT(ProbeGuard().check(host.view, nullptr, "service:ant", net::Address::parse(target).value()).ok());
+}
+
+std::shared_ptr<const ListenAddresses> daemon_at(std::uint16_t port) {
+  return std::make_shared<ListenAddresses>(ListenAddresses{.all = {{net::IpAddress::loopback(), port}}});
+}
+
+TEST_CASE("a redirect leads an HTTP check neither to meshd nor to another service") {
+  SharedHost host;
+  host.view.listening = daemon_at(8500);
+  host.configure("db", "port: 5432");
+  REQUIRE(host.accepts("port: 7000, check: {interval: 1s, http: 'http://127.0.0.1:7001/'}"));
+  const auto follow = [&host](std::uint16_t port) {
+    return ProbeGuard().check(host.view, nullptr, "service:ant", {net::IpAddress::loopback(), port});
+  };
+  EXPECT(follow(7000).ok());
+  EXPECT(follow(7002).ok());
+  EXPECT(error_text(follow(8500)).find("belongs to meshd") != std::string::npos);
+  EXPECT(error_text(follow(5432)).find("belongs to another service") != std::string::npos);
+}
+
+TEST_CASE("a host name on one of meshd's ports may resolve only to another host") {
+  SharedHost host;
+  host.view.listening = daemon_at(8500);
+  for (const int port : {8500, 8501}) {
+    REQUIRE(host.accepts(fmt::format("address: app.test, port: {}", port)));
+    EXPECT_EQ(host.view.local.services().find("ant")->claims.remote_only, port == 8500);
+  }
+}
+
+TEST_CASE("a service with a host name claims its port if the name resolves to this host") {
+  SharedHost host;
+  host.configure("db", "address: db.test, port: 5432");
+  LocalState next = host.view.local;
+  REQUIRE(next.add_service(Host::write("ant", "port: 5432"), {}).ok());
+  const model::Rights writer = writer_of();
+  const auto admit_if_resolved_to = [&](const char* address) {
+    const auto snapshot = std::make_shared<proxy::ProxySnapshot>(*host.snapshot());
+    auto instances = *snapshot->instances;
+    instances.at("db").dial = {{"", net::Endpoint(net::Address::parse(address).value())}};
+    snapshot->instances = std::make_shared<decltype(instances)>(instances);
+    return ClaimAdmission(host.view, writer, snapshot, *next.services().find("ant"))
+        .admit_service({}, {}, {});
+  };
+  EXPECT(outcome_of(admit_if_resolved_to("198.51.100.1:5432")) == Code::Denied);
+  EXPECT(admit_if_resolved_to("203.0.113.7:5432").ok());
+}
+
+TEST_CASE("a registration that lost its port to a file does not get the identity of the listener") {
+  SharedHost host;
+  host.store("ant", R"("Port":5432)");
+  host.configure("db", "port: 5432, exposure: mesh");
+  const auto machine = std::make_shared<FakeHost>();
+  machine->listeners[5432] = {.uid = 4001, .inode = 1};
+  net::Loop loop("test");
+  MetricRegistry metrics;
+  CallerWatch watch(loop, std::make_unique<FakeHostView>(machine), metrics, [] {});
+  watch.update(host.view);
+  REQUIRE(loop.run_until([&] { return !watch.rules()->rules().empty(); }, seconds(20)));
+  REQUIRE_EQ(watch.rules()->rules().size(), 1U);
+  EXPECT_EQ(watch.rules()->rules().front().service, "db");
+}
+
+TEST_CASE("only a file's check can name a Unix socket") {
+  LocalState local(kNode);
+  for (const char* check : {"http: 'http://app/', socket_path: /run/db.sock", "listener: /run/db.sock"}) {
+    const auto definition = Host::write("ant", fmt::format("check: {{interval: 1s, {}}}", check));
+    EXPECT(error_text(local.add_service(definition, {})).find("names a Unix socket") != std::string::npos);
+    EXPECT(local.add_service(definition, {.source = Source::File}).ok());
+  }
 }
 
 TEST_CASE("a reported range is claimed against other nodes") {

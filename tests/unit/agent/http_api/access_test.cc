@@ -1,5 +1,7 @@
 // Who may write through the API, and what a foreign page may not.
 #include "agent/http_api/routes.h"
+#include "model/identity/join_ticket.h"
+#include "net/crypto/crypto.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 
 namespace mesh::agent::access_test {
@@ -230,6 +232,52 @@ TEST_CASE("a partly denied transaction is audited as a denial, even if it fails 
     EXPECT(is_denial("secret"));
     EXPECT_FALSE(is_denial("open"));
   }
+}
+
+TEST_CASE("a rejected token is explained") {
+  ApiFixture at;
+  at.set_default(model::IntentionAction::Deny);
+  for (const std::string method : {"", "corp"}) {
+    model::AclObject token{.id = "t" + method};
+    token.secret_hash = net::sha256("expired" + method);
+    token.expires_at = WallTime(hours(1));
+    token.auth_method = method;
+    REQUIRE(at.catalog.change({model::kTableAcl, model::acl_key(token.kind, token.id), encode(token)}, 1).ok());
+  }
+  const AgentView view{.datacenter = "dc1", .domain = "mesh", .local = at.local, .catalog = at.catalog, .leader = {}};
+  EXPECT(!bearer_of(view, "expired").has_value());
+  EXPECT(rejected_token_hint(view, "expired").starts_with("the token with AccessorID t expired at"));
+  EXPECT(rejected_token_hint(view, "expiredcorp").ends_with("log in again"));
+  EXPECT(rejected_token_hint(view, model::kJoinTicketPrefix).starts_with("this is a join token"));
+}
+
+TEST_CASE("after a migration from a Consul with ACLs, only acl:write explains an unnamed query") {
+  ApiFixture at;
+  at.set_default(model::IntentionAction::Deny);
+  model::PreparedQuery query;
+  query.id = kHostB;
+  query.selection.service = "web";
+  REQUIRE(at.catalog.change({model::kTableQueries, query.id, encode(query)}, 1).ok());
+  at.put_token("reader", R"(query_prefix "" { policy = "read" })");
+  at.put_token("admin", R"(query_prefix "" { policy = "read" } acl = "write")");
+  const auto status = [&](const char* token) { return at.get(fmt::format("/v1/query/{}/explain?token={}", query.id, token)).status; };
+  EXPECT_EQ(status("reader"), 200);
+  model::Cluster cluster = *at.catalog.cluster();
+  cluster.migration = model::Migration{.phase = model::MigrationPhase::Copying};
+  REQUIRE(at.catalog.change({model::kTableCluster, {}, encode(cluster)}, 1).ok());
+  at.publish();
+  EXPECT_EQ(status("reader"), 403);
+  EXPECT_EQ(status("admin"), 200);
+}
+
+TEST_CASE("a placeholder is not returned for a secret that the servers failed to provide") {
+  ApiFixture at;  // its servers do not provide secrets
+  const model::AclSettings settings{.secrets = model::SecretStorage::Readable};
+  REQUIRE(at.catalog.change({model::kTableAclSettings, {}, encode(settings)}, 1).ok());
+  at.put_token(kHostB, R"(acl = "write")");
+  const std::string path = fmt::format("/v1/acl/tokens?token={}", kHostB);
+  EXPECT(at.get(path).body.starts_with("cannot read token secrets"));
+  EXPECT_EQ(at.get(path + "&redact").status, 200);
 }
 
 }  // namespace mesh::agent::access_test

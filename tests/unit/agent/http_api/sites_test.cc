@@ -2,6 +2,7 @@
 
 #include "agent/http_api/reading.h"
 #include "agent/http_api/remote/sibling_responses.h"
+#include "model/identity/spiffe.h"
 #include "model/rpc/txn.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 #include "tests/unit/agent/peer_rows.h"
@@ -192,6 +193,59 @@ TEST_CASE("a sibling's transaction results cannot multiply a service's tags") {
   EXPECT(accepted(60'000, model::kTxnOpsMax - 1));
   EXPECT(!accepted(1, model::kTxnOpsMax));
   EXPECT(!accepted(100'000, 100));
+}
+
+TEST_CASE("a peer's certificate is authorized only if it is not revoked and the target is exported") {
+  Peered mesh;
+  const std::string domain = "c1a00000-0000-4000-8000-000000000002.mesh";
+  mesh.west.settings.mode = model::PeerMode::Partner;
+  mesh.west.remote->trust_domain = domain;
+  mesh.west.remote->revoked_serials = {"a1b"};
+  mesh.west.remote->removed_nodes = {std::string(kHostB)};
+  mesh.rows.put(mesh.west);
+  model::ConfigEntry exports{.kind = model::ConfigKind::ExportedServices, .name = "default"};
+  exports.services.emplace_back().name = "db";
+  exports.services.back().consumers.emplace_back().peer = "west";
+  mesh.rows.put(config_table(exports.kind), config_key(exports.kind, exports.name), encode(exports));
+  for (const char* target : {"db", "web"}) {
+    const model::Intention allow{.id = target,
+                                 .source = "peer/west/shop",
+                                 .destination = target,
+                                 .action = model::IntentionAction::Allow};
+    mesh.rows.put(model::kTableIntentions, allow.id, encode(allow));
+  }
+  mesh.at.publish();
+  const auto ask = [&](const char* target, const std::string& path, const char* serial = "") {
+    const auto body =
+        fmt::format(R"({{"Target":"{}","ClientCertURI":"spiffe://{}/{}","ClientCertSerial":"{}"}})", target,
+                    domain, path, serial);
+    return mesh.at.call({net::HttpMethod::Post, "/v1/agent/connect/authorize", body}).body;
+  };
+  const auto denial = [](std::string_view reason) {
+    return fmt::format(R"({{"Authorized":false,"Reason":"{}"}})", reason);
+  };
+  const std::string shop = "ns/default/dc/dc1/svc/shop", node = "agent/client/dc/dc1/id/";
+  const std::string no_rule =
+      denial("the service is not exported to this peer, or no intention allows the caller");
+  EXPECT(ask("db", shop, "0a:1c").starts_with(R"({"Authorized":true)"));
+  EXPECT_EQ(ask("db", shop, "0A:1B"), denial("certificate a1b was revoked"));
+  EXPECT_EQ(ask("web", shop), no_rule);
+  EXPECT_EQ(ask("db", node + std::string(kHostA)), no_rule);  // a local node has this ID too
+  EXPECT_EQ(ask("db", node + std::string(kHostB)),
+            denial(fmt::format("the peer removed its node {}", kHostB)));
+}
+
+TEST_CASE("the certificate of an unknown node is not authorized, even under default allow") {
+  Peered mesh;
+  const auto ask = [&](std::string_view node) {
+    const std::string domain = model::trust_domain(mesh.at.catalog.cluster()->id, "mesh");
+    const auto body = fmt::format(
+        R"({{"Target":"db","ClientCertURI":"spiffe://{}/agent/client/dc/dc1/id/{}"}})", domain, node);
+    return mesh.at.call({net::HttpMethod::Post, "/v1/agent/connect/authorize", body}).body;
+  };
+  EXPECT(ask(kHostB).starts_with(R"({"Authorized":true)"));
+  EXPECT(ask("4b1c0000-0000-4000-8000-00000000000c")
+             .starts_with(R"({"Authorized":false,"Reason":"the mesh has no node)"));
 }
 
 }  // namespace mesh::agent::sites_test

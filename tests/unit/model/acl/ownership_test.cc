@@ -142,6 +142,9 @@ TEST_CASE("a gateway does not follow a chain past a login") {
   EXPECT_EQ(way_at(failover, "open.test").targets.size(), 1U);
   EXPECT_EQ(gateway_ports(tcp, "edge").size(), 2U);
   EXPECT_EQ(gateway_ports(failover, "edge").size(), 1U);
+  EXPECT(withheld_chains(tcp, "edge").empty());
+  const Catalog tcp_only = with(failover, {route("open", "open.test", "ant-api")});
+  EXPECT_EQ(withheld_chains(tcp_only, "edge").size(), 1U);
 }
 
 TEST_CASE("a listener for one service does not follow its router or mirror past a login") {
@@ -212,6 +215,9 @@ TEST_CASE("a delegation covers only its hosts, backends and providers") {
                               route("locked", "locked.ant.test", "ant-web", "login: corp")});
   Rights ant = team("ant-", true);
   EXPECT(may_put(ant, catalog, own));
+  EXPECT(may_put(ant, catalog, route("shop", "a.ant.test", "ant-web", "headers: [{add: {x-team: ant}}]")));
+  const auto rules = parse_acl_rules(R"(service_prefix "ant-" { policy = "write" } mesh = "read")");
+  EXPECT(may_put(Rights::of_rules(*rules), catalog, route("shop", "a.ant.test", "ant-web", "openapi: pay")));
   for (const char* host : {"admin.test", "ant.test", "*.test", "*.ant.test", "LENT.ant.test",
                            "x.old.ant.test", "locked.ant.test", ""}) {
     CAPTURE(host);

@@ -166,6 +166,32 @@ TEST_CASE("after a migration from a Consul with ACLs, entries also need the serv
   }
 }
 
+TEST_CASE("after a migration from a Consul with ACLs, a transaction needs the permissions that Consul requires") {
+  const model::Node node{.id = NodeId("n"), .name = "a", .address = "10.0.0.1"}, named{.name = "a"};
+  const TxnOp ops[] = {{TxnVerb::CheckNotExists, {.kv = KvEntry{.key = "k"}}},
+                       {TxnVerb::Delete, {.node = named, .service = ServiceInstance{.id = "db"}}},
+                       {TxnVerb::DeleteCas, {.node = node, .service = ServiceInstance{.id = "db"}}},
+                       {TxnVerb::Delete, {.node = named, .check = Check{.check_id = "c"}}}};
+  for (const bool migrated : {false, true}) {
+    Site site;
+    if (migrated) site.put(kTableCluster, {}, encode(Cluster{.acl_mode = AclMode::Deny, .migration = Migration{.phase = MigrationPhase::Copying}}));
+    site.put(kTableNodes, "n", encode(node));
+    site.put(kTableInstances, key_on_node("n", "db"), encode(ServiceInstance{.node_id = node.id, .id = "db", .name = "db"}));
+    site.put(kTableChecks, key_on_node("n", "c"), encode(Check{.node_id = node.id, .check_id = "c", .service_id = "db"}));
+    const auto may = [&site](const char* rules, const TxnOp& op) {
+      Rights rights = site.rights({R"(node "a" { policy = "write" })", rules});
+      return permit(rights, site.catalog, make_command(TxnCommand{{op}})).ok();
+    };
+    for (const TxnOp& op : ops) {
+      EXPECT_EQ(may(R"(key "k" { policy = "read" })", op), !migrated);
+      EXPECT(may(R"(key "k" { policy = "write" } service "db" { policy = "write" })", op));
+    }
+    EXPECT(may(R"(key "k" { policy = "read" })", {TxnVerb::Get, {.kv = KvEntry{.key = "k"}}}));
+    EXPECT(may("", {TxnVerb::Get, {.node = named}}));
+    EXPECT(may("", {TxnVerb::Delete, {.node = named}}));
+  }
+}
+
 TEST_CASE("no registration is free, and no renaming in a transaction leads past a rule") {
   Site site;
   const model::Node node{.id = NodeId("n"), .name = "m1", .address = "10.0.0.1", .datacenter = "dc1"};

@@ -1,6 +1,9 @@
 #include "model/policy/authorize.h"
 
 #include "model/catalog/catalog.h"
+#include "model/policy/intention_check.h"
+#include "model/policy/rule_source.h"
+#include "model/policy/service_intentions.h"
 #include "tests/test.h"
 
 namespace mesh::model::authorize_test {
@@ -133,6 +136,19 @@ TEST_CASE("reason codes keep their numbers and names; unknown numbers are INTERN
   EXPECT_EQ(reason_code_of(0), ReasonCode::Connected);
   EXPECT_EQ(reason_code_of(59), ReasonCode::Internal);
   EXPECT_EQ(reason_code_of(256 + 20), ReasonCode::Internal);
+}
+
+TEST_CASE("an intention that is ambiguous about whom it allows is rejected") {
+  const auto fault = [](const Intention& intention) { return error_text(check_rule(intention)); };
+  EXPECT(fault({.action = IntentionAction::Audit}).starts_with("an audit intention"));
+  EXPECT(fault({.action = IntentionAction::Deny, .audit = true}).starts_with("an audit intention"));
+  EXPECT(fault({.permissions = {{.action = IntentionAction::Audit}}}).starts_with("a permission's action"));
+  EXPECT(fault({.permissions = ListOf<Permission>(kPermissionsMax + 1)}).starts_with("an intention can have at most"));
+  EXPECT(error_text(check_requirement({})).starts_with("JWT.Providers has 0 entries"));
+  EXPECT(error_text(RuleSource{"web", "west", "all"}.text()).starts_with("Peer and SamenessGroup"));
+  IntentionSource source{.name = "web", .action = IntentionAction::Allow};
+  source.type = "other";
+  EXPECT(error_text(intention_of({.name = "db"}, source)).ends_with("must be consul, not other"));
 }
 
 }  // namespace mesh::model::authorize_test

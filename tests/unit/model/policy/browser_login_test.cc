@@ -31,6 +31,11 @@ TEST_CASE("invalid OIDC settings are named") {
   EXPECT(rejects("Scopes", [](ConfigEntry& entry) { entry.oidc->scopes = {"email profile"}; }));
   EXPECT(rejects("reserved", [](ConfigEntry& entry) { entry.oidc->parameters = {{"state", "1"}}; }));
   EXPECT(rejects("reserved", [](ConfigEntry& entry) { entry.oidc->claim_headers = {{"Host", "sub"}}; }));
+  EXPECT(rejects("name of a claim", [](ConfigEntry& entry) { entry.oidc->claim_headers = {{"X-A", ""}}; }));
+  EXPECT(rejects("line break", [](ConfigEntry& entry) { entry.oidc->client_secret = "a\nb"; }));
+  const std::string huge(64 << 10, 'a');
+  EXPECT(rejects("ClientSecret exceeds", [&](ConfigEntry& entry) { entry.oidc->client_secret = huge; }));
+  EXPECT(rejects("hint exceeds", [&](ConfigEntry& entry) { entry.oidc->parameters = {{"hint", huge}}; }));
   EXPECT(rejects("CookieDomain", [](ConfigEntry& entry) { entry.oidc->cookie_domain = "a.test; Path=/"; }));
   EXPECT(rejects("SessionLifetime", [](ConfigEntry& entry) { entry.oidc->session_lifetime = seconds(1); }));
   EXPECT(rejects("PostLogoutURL", [](ConfigEntry& entry) { entry.oidc->post_logout_url = "/bye"; }));

@@ -4,6 +4,14 @@
 
 namespace mesh::server::gateway_key_service_test {
 
+TEST_CASE("a server without ca.key neither stores nor opens an inline key") {
+  net::Loop loop("test");
+  const Ca ca(loop.ref(), std::nullopt);
+  model::ConfigEntry entry{.kind = model::ConfigKind::InlineCertificate, .name = "shop", .private_key = "k"};
+  EXPECT(outcome_of(seal_secrets(ca, model::Catalog(), entry)) == Code::Precondition);
+  EXPECT(outcome_of(open_secret(ca, entry, "sealed")) == Code::Precondition);
+}
+
 TEST_CASE("an inline key goes only to a host whose gateway uses it") {
   Fixture f;
   const auto joined = f.rig.join(f.rig.join_request(f.rig.ticket({"edge"})));

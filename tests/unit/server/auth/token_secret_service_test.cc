@@ -94,4 +94,12 @@ TEST_CASE("a leader with a wrong or missing ca.key reports an error, and can sti
   EXPECT(rig.apply(token_with("another")).value().applied);
 }
 
+TEST_CASE("one request reads a limited number of secrets") {
+  Fixture f;
+  model::TokenSecretsRequest request;
+  request.owners.resize(model::kTokenSecretsPerRequest + 1);
+  const auto response = f.rig.call<model::TokenSecretsResponse>(model::kTokenSecretsPath, request);
+  EXPECT(error_text(response).starts_with("one request can read at most"));
+}
+
 }  // namespace mesh::server::token_secret_service_test

@@ -126,6 +126,32 @@ TEST_CASE("a query that the mesh rejects for its content does not fail open") {
   EXPECT_EQ(site.server.requests.size(), 0u);
 }
 
+TEST_CASE("a denial with an oversized body does not fail open") {
+  AuthorizedSite site;
+  site.decides.handle = [](net::HttpRecord& one) { reply(one, 401, {}, std::string(kAuthorizerAnswerBytesMax + 1, 'x')); };
+  site.rules.failure_mode_allow = true;
+  site.declare();
+  const auto one = site.answered(net::http_request("GET", "/"));
+  EXPECT_EQ(one->answer.status, 401);
+  EXPECT_EQ(reason_of(*one), "DENIED_BY_AUTHORIZER");
+  EXPECT_EQ(one->body.find("xxx"), std::string::npos);
+  EXPECT_EQ(site.server.requests.size(), 0u);
+}
+
+TEST_CASE("a query is repeated if the authorizer closes a pooled connection, and the second response decides") {
+  AuthorizedSite site;
+  EXPECT_EQ(site.answered(net::http_request("GET", "/"))->answer.status, 200);
+  site.decides.handle = [&site](net::HttpRecord& one) {
+    if (site.decides.requests.size() == 2) return one.stream.reset();
+    reply(one, 401);
+  };
+  site.rules.failure_mode_allow = true;
+  site.declare();
+  EXPECT_EQ(site.answered(net::http_request("GET", "/"))->answer.status, 401);
+  EXPECT_EQ(site.decides.requests.size(), 3u);
+  EXPECT_EQ(site.server.requests.size(), 1u);
+}
+
 TEST_CASE("a body waits until its request may pass, whatever its size, and goes with a client that does not wait") {
   AuthorizedSite site;
   site.decides.handle = [](net::HttpRecord&) {};

@@ -1,9 +1,11 @@
 // What configuration entries do to requests and connections on their way.
 #include "agent/proxy/http/http_call.h"
+#include "agent/proxy/login/logins.h"
 #include "base/text/base64.h"
 #include "base/telemetry/log.h"
 #include "model/routing/gateway.h"
 #include "tests/unit/net/http2/http2_frames.h"
+#include "tests/unit/agent/proxy/auth/token_samples.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 
 namespace mesh::proxy::routes_test {
@@ -589,6 +591,38 @@ TEST_CASE("what is read together with the piece that ends a delayed request does
   client->write(frame(kHeaders, kEndHeaders, 3, head) + frame(kData, 0, 3, '\0' + number(200'000)) + frame(kData, kEnd, 3, "x"));
   REQUIRE(site.two.until([&] { return site.two.a.metric("meshd_proxy_http_failures_total", {"MESSAGE_TOO_LARGE"}) == 2; }));
   EXPECT_EQ(site.two.a.metric("meshd_proxy_http_requests_total"), 2);
+}
+
+TEST_CASE("a route with a login forwards nothing until the gateway has loaded the provider, its secrets and its settings") {
+  HttpSite site;
+  Host& a = site.two.a;
+  const net::Endpoint at = Program(site.two.loop).where();
+  a.next.binds = std::make_shared<const std::vector<ServiceBind>>(std::vector<ServiceBind>{{at, "web", Route{"db", "main"}, std::make_shared<const Ingress>()}});
+  model::ConfigEntry router = entry(model::ConfigKind::ServiceRouter, "db");
+  router.routes.emplace_back().destination.login = model::RouteLogin{.provider = "corp"};
+  configure(a, {router});
+  const auto fails_with = [&](std::string_view reason) {
+    a.publish();
+    site.connect(1, at);
+    const auto one = site.ask(net::http_request("GET", "/"));
+    REQUIRE(site.two.until([&] { return one->over(); }));
+    return one->answer.status == 503 && one->body.find(reason) != std::string::npos;
+  };
+  EXPECT(fails_with("there is no jwt-provider corp"));
+
+  model::ConfigEntry provider = entry(model::ConfigKind::JwtProvider, "corp");
+  provider.issuer = "https://id.test";
+  provider.oidc = model::OidcClient{.client_id = "shop"};
+  auto providers = *a.next.tokens;
+  providers.by_name["corp"] = make_token_provider(std::make_shared<const model::ConfigEntry>(provider), tokens::key_set(), nullptr, nullptr).value();
+  a.next.tokens = std::make_shared<decltype(providers)>(providers);
+  EXPECT(fails_with("has not received the secrets"));
+
+  Logins logins;
+  logins.secrets["corp"] = std::make_shared<const model::OidcSecrets>(model::OidcSecrets{"https://id.test", "shop", "secret", Bytes(32, 'k')});
+  a.next.logins = std::make_shared<const Logins>(logins);
+  EXPECT(fails_with("has not loaded its login settings"));
+  EXPECT(site.server.requests.empty());
 }
 
 }  // namespace mesh::proxy::routes_test
