@@ -431,8 +431,11 @@ TEST_CASE("a segment of another cluster is rejected, and the log is not changed"
 }
 
 TEST_CASE("a segment header with a number that could overflow is corrupt") {
-  EXPECT(decode_segment_header(encode_segment_header({.first_batch = kLogNumberMax})).ok());
-  EXPECT_EQ(outcome_of(decode_segment_header(encode_segment_header({.first_batch = kLogNumberMax + 1}))), Code::Corrupt);
+  SegmentHeader header;
+  header.first_batch = kLogNumberMax;
+  EXPECT(decode_segment_header(encode_segment_header(header)).ok());
+  ++header.first_batch;
+  EXPECT_EQ(outcome_of(decode_segment_header(encode_segment_header(header))), Code::Corrupt);
 }
 
 TEST_CASE("intact segments that do not continue the snapshot are damage, and yield no entries") {
