@@ -107,7 +107,6 @@ class IntentionRules {
   [[nodiscard]] bool exports_to(std::string_view source, std::string_view destination) const;
 
   [[nodiscard]] std::size_t size() const { return rules_.size() + group_rules_.size(); }
-  [[nodiscard]] IntentionAction default_action() const { return default_action_; }
   // From then on, by the servers' clock, a grant is over and other rules hold.
   [[nodiscard]] WallTime until() const { return until_; }
 
