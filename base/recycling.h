@@ -21,7 +21,8 @@ namespace mesh {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 inline constexpr bool kRecyclingAvailable = false;
 #elif defined(__has_feature)
-inline constexpr bool kRecyclingAvailable = !__has_feature(address_sanitizer) && !__has_feature(thread_sanitizer);
+inline constexpr bool kRecyclingAvailable =
+    !__has_feature(address_sanitizer) && !__has_feature(thread_sanitizer);
 #else
 inline constexpr bool kRecyclingAvailable = true;
 #endif
