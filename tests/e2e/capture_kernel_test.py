@@ -7,6 +7,7 @@ other network namespaces are not touched.
 """
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -215,12 +216,15 @@ class Test:
         expect_led(self.host, self.legacy, FOUR)
         return "refused, as mesh addresses are, never dialled past the mesh"
 
+    def lose_pins(self, address):
+        """As in a reboot. Unmounting is not enough, because another user's process may have a copy of the mount."""
+        shutil.rmtree(self.host.bpf)
+        wait_until("a direct connection", lambda: self.host.call(self.legacy, address, 5432) == f"{address} 5432 other")
+
     def the_helper_restarts(self):
         self.helper.stop()
         expect_led(self.host, self.legacy, FOUR)
-        run(["umount", f"{self.host.folder}/bpf"])  # as a reboot does: nothing is pinned any more
-        run(["mount", "-t", "bpf", "bpf", f"{self.host.folder}/bpf"])
-        expect_direct(self.host, self.legacy, FOUR)
+        self.lose_pins(FOUR)
         since = len(self.agent.lines)
         self.helper = self.host.helper()
         self.agent.wait_line("mode=sk_lookup .*by sk_lookup hint", since)
@@ -331,9 +335,7 @@ class Test:
         self.helper.stop()
         self.agent.stop()
         expect(self.host.call(self.legacy, ELSEWHERE, 5432) == "Connection refused", "the policy went with the helper")
-        run(["umount", f"{self.host.folder}/bpf"])  # as a reboot does
-        run(["mount", "-t", "bpf", "bpf", f"{self.host.folder}/bpf"])
-        expect_direct(self.host, self.legacy, ELSEWHERE)
+        self.lose_pins(ELSEWHERE)
         self.helper = self.host.helper()
         expect(self.host.call(self.legacy, ELSEWHERE, 5432) == "Connection refused", "the policy is not restored")
         expect(self.host.policy()["Except"] == ["192.0.2.0/24"], self.host.policy())
