@@ -22,7 +22,7 @@ namespace mesh {
 inline constexpr bool kRecyclingAvailable = false;
 #elif defined(__has_feature)
 inline constexpr bool kRecyclingAvailable =
-    !__has_feature(address_sanitizer) && !__has_feature(thread_sanitizer);  // NOLINT(misc-redundant-expression)
+    !__has_feature(address_sanitizer) && !__has_feature(thread_sanitizer);  // NOLINT(misc-redundant-*)
 #else
 inline constexpr bool kRecyclingAvailable = true;
 #endif
