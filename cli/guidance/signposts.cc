@@ -26,7 +26,7 @@ std::vector<Topic> help_topics() {
            .summary = "Routes, timeouts, retries, canaries, gateways and APIs",
            .nouns = {"apply", "config", "routes", "canary", "api", "rollout"},
            .advice = "Routes, timeouts, retries, canaries and gateways are config entries. Write them\n"
-                     "in a file for 'meshctl apply -f', or change one with 'meshctl config edit'."},
+                     "in a file for 'meshctl apply', or change one with 'meshctl config edit'."},
           {.name = "access",
            .summary = "Allow or deny calls, block egress, manage API tokens, sign in",
            .nouns = {"intentions", "egress", "acl", "login", "logout"},
