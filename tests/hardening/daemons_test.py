@@ -32,7 +32,9 @@ def crash(daemon, program):
     found = re.findall(r"\b(daemon/[\w/]*main\.cc):(\d+)", "\n".join(lines))
     expect(found, f"no frame of main() in {lines}")
     path, number = found[-1]
-    text = (ROOT / path).read_text().splitlines()[int(number) - 1]
+    # The compiler may attribute a call to a later line of its statement.
+    source = "\n".join((ROOT / path).read_text().splitlines()[:int(number)])
+    text = re.split(r"[;{}]\n", source)[-1]
     expect(re.search(r"\b(run\w*|serve)\(", text), f"{path}:{number} is the wrong line: {text}")
     return f"{path}:{number}"
 
