@@ -1,5 +1,8 @@
 """The upgrade from release 0.4, which has command level 5."""
 
+import json
+from pathlib import Path
+
 import dataset_0_4
 from from_0_3 import From03
 from harness import expect
@@ -17,9 +20,12 @@ class From04(From03):
         return [step for step in super().steps() if step != self.port_ranges_with_released_hosts]
 
     def drain_with_released_agents(self):
+        secret = Path(self.server.host.path("management-token"))
+        secret.write_text(self.token)
         for caller in (self.server, self.agent):
             for backend in self.backends:
-                preview = caller.ctl_json("drain", "--node", backend.name, "--dry-run")
+                preview = caller.ctl_json("drain", "--node", backend.name, "--dry-run",
+                                          "--secret-file", str(secret))
                 expect(preview["Instances"], preview)
         return "each version previews a drain of the other"
 
@@ -27,10 +33,13 @@ class From04(From03):
         super().mixed_versions()
         path = "/v1/config/service-defaults/mixed"
         entry = {"Kind": "service-defaults", "Name": "mixed", "Protocol": "http", "MaxRequestBytes": 9}
+        token = {"X-Consul-Token": self.token}
         for writer, reader in ((self.server, self.agent), (self.agent, self.server)):
-            writer.http.put("/v1/config", entry)
-            stored = reader.http.json(f"{path}?consistent")
-            expect(entry.items() <= stored.items(), stored)
-            writer.ctl("config", "delete", "service-defaults", "mixed")
+            status, _, body = writer.http.call("PUT", "/v1/config", entry, token)
+            expect(status == 200, body)
+            status, _, body = reader.http.call("GET", f"{path}?consistent", headers=token)
+            expect(status == 200 and entry.items() <= json.loads(body).items(), body)
+            status, _, body = writer.http.call("DELETE", path, headers=token)
+            expect(status == 200, body)
         dataset_0_4.expect_calls(self.server)
         return "both versions write and read data of level 5"
