@@ -10,6 +10,7 @@ from harness import expect
 
 class From04(From03):
     released_level, dataset, paths = 5, dataset_0_4, dataset_0_4.ALL_PATHS
+    denied_grpc_status = "PERMISSION_DENIED"
 
     def __init__(self, network, new, old):
         super().__init__(network, new, old)

@@ -26,6 +26,8 @@ class GracefulUpgrade(MixedMesh):
     which runs under a leader of each version.
     """
 
+    denied_grpc_status = "UNAVAILABLE"  # how the release ends a stream that the policy no longer allows
+
     def __init__(self, network, new, old):
         super().__init__(network, new, old)
         self.west, self.newcomer = self.spares[2:4]
@@ -203,7 +205,7 @@ class GracefulUpgrade(MixedMesh):
         previous = self.replace(self.agent, self.new)
         self.compare_data()  # the denial changes the expected data
         self.server.ctl("intentions", "deny", f"node/{self.server.name}", "rpc")
-        self.streams.expect_cut()
+        self.streams.expect_cut(self.denied_grpc_status)
         expect(previous.poll() is None, "the previous process did not wait for its streams")
         self.streams.expect_complete()
         self.data = dataset.read(self.server, self.paths)
