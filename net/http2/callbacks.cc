@@ -21,8 +21,6 @@ namespace {
 
 constexpr std::size_t kSentHeadBytesMax = 140 * 1024;  // fits in the CONTINUATION frames that agents accept
 constexpr std::size_t kReasonBytesMax = 128;  // of a GOAWAY, for errors
-constexpr double kBytesPerFrame = 2048;       // sent or received bytes that pay for one frame without
-constexpr double kFramesPerHead = 3;          // that we send: peers have a WINDOW_UPDATE, PING or RST_STREAM (NO_ERROR) for each exchange
 
 Http2Core& core_of(void* user) { return *static_cast<Http2Core*>(user); }
 ByteView view(const std::uint8_t* data, std::size_t size) { return {reinterpret_cast<const char*>(data), size}; }
@@ -37,7 +35,7 @@ int on_begin_frame(nghttp2_session* session, const nghttp2_frame_hd* head, void*
   if (head->type == NGHTTP2_HEADERS) return 0;
   if (head->type == NGHTTP2_DATA && (head->flags & NGHTTP2_FLAG_END_STREAM) != 0) return 0;  // one for each stream
   if (head->type == NGHTTP2_DATA && head->length != 0) {
-    core.earn_frames(static_cast<double>(head->length) / kBytesPerFrame);
+    core.flood.on_data_received(head->length);
     return 0;
   }
   if (core.afford_frame() || core.failure) return 0;
@@ -51,7 +49,7 @@ int on_begin_headers(nghttp2_session*, const nghttp2_frame* frame, void* user) {
   if (state == nullptr && frame->headers.cat == NGHTTP2_HCAT_REQUEST) state = core.add(frame->hd.stream_id);
   if (core.heading != nullptr) core.heading->incoming = {};  // rejected; its reset may stay unsent for long
   core.heading = state;
-  core.heading_since = core.last_received;
+  core.heading_since = core.keepalive.last_received();
   if (state == nullptr) return 0;
   prefetch(state.get(), sizeof *state);
   __builtin_prefetch(state->observer);
@@ -107,7 +105,7 @@ int on_remote_end(Http2Core& core, const Http2StatePtr& state) {
 int on_headers(Http2Core& core, const nghttp2_frame& frame) {
   core.heading.reset();
   const Http2StatePtr state = core.find(frame.hd.stream_id);
-  if (core.refusing && state != nullptr && frame.headers.cat == NGHTTP2_HCAT_REQUEST) core.submit_reset(*state, Http2Error::RefusedStream);
+  if (core.drain.is_refusing() && state != nullptr && frame.headers.cat == NGHTTP2_HCAT_REQUEST) core.submit_reset(*state, Http2Error::RefusedStream);
   if (state == nullptr || state->resetting) return 0;
   const bool ended = (frame.hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
   Http2Headers headers = std::exchange(state->incoming, {});
@@ -135,8 +133,8 @@ int on_goaway(Http2Core& core, const nghttp2_goaway& frame) {
     core.peer_reason = fmt::format("{} {}", http2_error_name(code), printable(view(frame.opaque_data, frame.opaque_data_len)));
   // Tomcat and nginx announce no limit, and close the connection when a request exceeds it.
   const bool blames_client = code != Http2Error::NoError && code != Http2Error::Internal;
-  if (blames_client && core.peer_head_limit == kNoHeadLimit && core.states.size() == 1) core.fail_large_heads(kHttp2UsualHeadBytes);
-  if (!std::exchange(core.going_away, true) && core.observer != nullptr) core.observer->on_going_away();
+  if (blames_client && core.peer.head_limit() == kNoHeadLimit && core.states.size() == 1) core.fail_large_heads(kHttp2UsualHeadBytes);
+  if (core.drain.on_going_away() && core.observer != nullptr) core.observer->on_going_away();
   return go_on(core);
 }
 
@@ -147,26 +145,20 @@ int on_half_close(Http2Core& core, std::int32_t id) {
 }
 
 int on_settings(Http2Core& core, const nghttp2_settings& settings) {
-  core.has_settings = true;
-  for (const nghttp2_settings_entry& entry : std::span(settings.iv, settings.niv)) {
-    if (entry.settings_id == kAgentExtensionsSetting) core.peer_has_extensions = core.options.agent_extensions && entry.value == 1;
-    if (entry.settings_id == kProbeSetting) core.peer_takes_probes = entry.value == 1;
-    if (entry.settings_id == kParkingSetting) core.peer_parks = entry.value == 1;
-    if (entry.settings_id == kWorkersSetting && core.options.agent_extensions) core.peer_workers = entry.value;
-  }
-  const std::size_t limit = nghttp2_session_get_remote_settings(core.nghttp2, NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE);
-  if (std::exchange(core.peer_head_limit, limit) != limit) core.fail_large_heads(limit);
+  for (const nghttp2_settings_entry& entry : std::span(settings.iv, settings.niv)) core.peer.apply(core.options, entry.settings_id, entry.value);
+  const std::uint32_t limit = nghttp2_session_get_remote_settings(core.nghttp2, NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE);
+  if (core.peer.end_frame(limit)) core.fail_large_heads(limit);
   if (core.observer != nullptr) core.observer->on_settings();
   return go_on(core);
 }
 
 int on_ping(Http2Core& core, const nghttp2_ping& ping) {
-  const Http2Core::PingPayload payload = std::to_array(ping.opaque_data);
+  const PingPayload payload = std::to_array(ping.opaque_data);
   if ((ping.hd.flags & NGHTTP2_FLAG_ACK) == 0) {
     if (core.options.forwards_pings) core.on_ping(payload);
     else if (core.role == Http2Session::Role::Client && !core.options.agent_extensions) core.probe_clients();
-  } else if (payload[0] == Http2Core::kHeartbeatMark) {
-    core.on_heartbeat_acknowledged(payload);
+  } else if (Heartbeats::is_heartbeat(payload)) {
+    core.heartbeats.on_acknowledged(payload, core.keepalive.last_received());
   } else {
     core.drain_further();
   }
@@ -178,7 +170,7 @@ int on_data_frame(Http2Core& core, const nghttp2_data& frame) {
   const Http2StatePtr state = ended || frame.padlen != 0 ? core.find(frame.hd.stream_id) : nullptr;
   if (state == nullptr) return 0;
   if (ended) return on_remote_end(core, state);
-  if (core.options.window_budget != nullptr && state->window.on_consumed(frame.padlen, core.initial_window)) core.refill_window(*state);
+  if (core.options.window_budget != nullptr && state->window.on_consumed(frame.padlen, core.windows.initial_bytes())) core.refill_window(*state);
   return 0;
 }
 
@@ -213,11 +205,7 @@ int on_data_chunk(nghttp2_session* session, std::uint8_t flags, std::int32_t id,
     return 0;
   }
   state->held += size;
-  core.held_bytes += size;
-  if (core.options.relayed_window_bytes_max == 0) {
-    if (!core.holds_too_much()) nghttp2_session_consume_connection(session, size);
-    else core.owed_bytes += size;
-  }
+  if (core.windows.hold(core.options, size)) nghttp2_session_consume_connection(session, size);
   state->last_frame = (flags & NGHTTP2_FLAG_END_STREAM) != 0;
   if (state->observer == nullptr) core.consume(*state, size);
   else state->observer->on_data(view(data, size));
@@ -294,7 +282,7 @@ ssize_t read_body(nghttp2_session* session, std::int32_t id, std::uint8_t*, std:
   if (state == nullptr) return NGHTTP2_ERR_DEFERRED;
   state->deferred = state->resetting || (state->queue.bytes() == 0 && !state->ending) || (state->late_body && core.awaits_responses()) || !core.take_turn(state);
   if (state->deferred) return NGHTTP2_ERR_DEFERRED;
-  const std::size_t bytes = std::min({size, state->queue.bytes(), core.write_bytes});
+  const std::size_t bytes = std::min({size, state->queue.bytes(), core.pacer.write_bytes()});
   *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
   if (!state->ending || bytes < state->queue.bytes()) return static_cast<ssize_t>(bytes);
   *flags |= NGHTTP2_DATA_FLAG_EOF;
@@ -316,8 +304,7 @@ int send_data(nghttp2_session*, nghttp2_frame* frame, const std::uint8_t* head, 
   state->queue.move_to(core.batch, size);
   core.options.sent_bytes.add(kFrameHeadBytes + size);
   core.queued_bytes -= size;
-  // gRPC measures the way with a ping for each message. What a tiny window cuts into many frames earns no more (CVE-2019-9511).
-  core.earn_frames(static_cast<double>(size) / kBytesPerFrame + (state->queue.bytes() == 0 ? kFramesPerHead : 0));
+  core.flood.on_data_sent(size, state->queue.bytes() == 0);
   if (state->wants_writable && state->queue.bytes() <= core.options.stream_low_mark_bytes) {
     state->wants_writable = false;
     core.writable.push_back(state);
@@ -332,9 +319,9 @@ int on_frame_send(nghttp2_session*, const nghttp2_frame* frame, void* user) {
                          printable(view(frame->goaway.opaque_data, frame->goaway.opaque_data_len)));
     return 0;
   }
-  if (frame->hd.type == NGHTTP2_HEADERS) core.earn_frames(kFramesPerHead);
+  if (frame->hd.type == NGHTTP2_HEADERS) core.flood.on_headers_sent();
   const bool body = frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA;
-  if (body) core.last_sent = core.loop.turn_began();
+  if (body) core.held_pings.on_output(core.loop.turn_began());
   if (body && core.options.forwards_pings) core.acknowledge_pings();
   if (!body || (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) return 0;
   const Http2StatePtr state = core.find(frame->hd.stream_id);

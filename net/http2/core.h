@@ -1,23 +1,27 @@
 // Inside of session.h: what lives as long as nghttp2 may still call back. For the .cc files of this folder.
 #pragma once
 
-#include <algorithm>
-#include <array>
 #include <cstdint>
-#include <list>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
 #include <unordered_map>
 #include <vector>
 
-#include "base/token_bucket.h"
+#include "net/http2/drain_state.h"
+#include "net/http2/flood_limit.h"
+#include "net/http2/heartbeats.h"
+#include "net/http2/held_pings.h"
+#include "net/http2/idle_state.h"
+#include "net/http2/input_windows.h"
+#include "net/http2/keepalive.h"
 #include "net/http2/output.h"
-#include "net/http2/receive_window.h"
+#include "net/http2/peer_settings.h"
 #include "net/http2/reset_budget.h"
-#include "net/http2/response_check.h"
+#include "net/http2/sent_probes.h"
 #include "net/http2/session.h"
+#include "net/http2/stream_state.h"
+#include "net/http2/write_pacer.h"
 #include "net/loop/timer.h"
 #include "net/socket/tcp_path.h"
 
@@ -27,63 +31,9 @@ namespace mesh::net {
 
 // For Http2Options::agent_extensions (docs/internals/formats/http.md).
 inline constexpr std::uint8_t kHalfCloseFrame = 0xf6;
-inline constexpr std::int32_t kAgentExtensionsSetting = 0xf6d0;
 inline constexpr std::uint8_t kProbeFrame = 0xf7;
-inline constexpr std::int32_t kProbeSetting = 0xf6d1;
-inline constexpr std::int32_t kParkingSetting = 0xf6d2;
-inline constexpr std::int32_t kWorkersSetting = 0xf6d3;
 
 inline constexpr std::size_t kHeaderCostBytes = 32;  // as SETTINGS_MAX_HEADER_LIST_SIZE counts
-inline constexpr std::size_t kNoHeadLimit = UINT32_MAX;
-
-// One stream. Shared by the core (until the stream is closed) and the user's handle.
-struct Http2StreamState : Recycled {
-  std::size_t references = 0;
-  Http2Core* core = nullptr;  // null once the session is gone or the stream is closed
-  std::int32_t id = 0;
-  Http2StreamObserver* observer = nullptr;
-  SendQueue queue;
-  Http2Headers incoming;             // being received
-  std::size_t incoming_bytes = 0;
-  std::size_t held = 0;              // given to the observer, not consumed
-  ReceiveWindow window;              // only with Http2Options::window_budget
-  HttpHeaders trailers;
-  ResponseCheck response;            // only if Http2Core::checks_responses()
-  std::optional<Error> failure;      // why we reset it, if the observer shall hear
-  std::uint32_t head_bytes = 0;      // from Http2Stream::check_head()
-  Http2Error decline_code = Http2Error::NoError;  // for the rest of a request, after its response
-  MonoTime decline_at = kNever;      // set while the rest of the request is discarded
-  bool delays_decline = false;
-  bool head_received = false;        // further headers are trailers
-  bool head_sent = false;
-  bool ending = false;               // our half ends behind the queue
-  bool last_frame = false;           // the peer's final DATA frame has begun, so it needs no more window
-  bool remote_ended = false;
-  bool late_body = false;            // see on_early_response
-  bool local_ended = false;          // END_STREAM has left
-  bool resetting = false;
-  bool reset_by_peer = false;
-  bool connection_lost = false;
-  bool refused = false;              // it waits for the final GOAWAY
-  bool handle_gone = false;
-  bool deferred = false;             // nghttp2 found the queue empty and waits for resume()
-  bool wants_writable = false;
-  bool knows_silence = false;
-  bool had_turn = false;             // it is in Http2Core::round
-};
-using Http2StatePtr = LocalPtr<Http2StreamState>;
-
-// Counts the bytes of the last quarter to half second.
-class RecentBytes {
- public:
-  void add(std::size_t bytes, MonoTime now);
-  [[nodiscard]] std::size_t total() const { return current_ + previous_; }
-
- private:
-  MonoTime period_end_{};
-  std::size_t current_ = 0;
-  std::size_t previous_ = 0;
-};
 
 struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core> {
   Http2Core(std::unique_ptr<ByteStream> over_stream, Http2Session::Role as, const Http2Options& with,
@@ -128,7 +78,6 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   void release_held(Http2StreamState& state, std::size_t bytes);
   // False: the peer sends more frames that carry nothing than we take.
   [[nodiscard]] bool afford_frame();
-  void earn_frames(double count);
   void drain_further();
   // Room for more output; what has been gathered is written when it is much.
   [[nodiscard]] bool room();
@@ -146,47 +95,35 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   void arm_timer();
 
   // flow_control.cc
-  [[nodiscard]] bool holds_too_much() const { return held_bytes > lent_bytes && held_bytes - lent_bytes > options.held_bytes_max; }
   void refill_connection_window();
   void refill_window(Http2StreamState& state);
-  [[nodiscard]] std::size_t window_bytes() const { return std::max(held_bytes, lent_bytes); }
   void forget_idle_windows(MonoTime now);
-  void charge_windows(std::size_t bytes);
   void adjust_initial_window();
   void on_settings_acknowledged();
   [[nodiscard]] bool has_room(const Http2StreamState& state) const;
   void charge_share(std::size_t bytes);
   void shed_if_overflowing();
+  void resize_writes();
+  [[nodiscard]] bool take_turn(const Http2StatePtr& state);
+  [[nodiscard]] bool start_round();  // true if a stream was waiting for it
 
   // liveness.cc
-  using PingPayload = std::array<std::uint8_t, 8>;
-  static constexpr std::uint8_t kHeartbeatMark = 1;  // the first byte of the ping's payload
-  [[nodiscard]] MonoTime silent_since_request(int times) const;
+  [[nodiscard]] MonoTime first_ping() const;
   [[nodiscard]] MonoTime silence_deadline() const;
   void check_silence(MonoTime now);
+  [[nodiscard]] Error silence_error(MonoTime now) const;
   void report_silence();
-  void send_heartbeat(std::size_t received);
-  void on_heartbeat_acknowledged(const PingPayload& payload);
-  void on_round_trip(Duration sample, bool unloaded);
-  [[nodiscard]] Duration delay() const;  // of a new request, as the heartbeats show it
+  void send_heartbeat();
+  void check_parking(MonoTime now);
+  void unpark();
+  void wake();
+  [[nodiscard]] MonoTime idle_deadline() const;
   void on_ping(const PingPayload& payload);
   void acknowledge_pings();
   void probe_clients();
   void on_probe_frame(std::int32_t id, bool acknowledgment);
   void send_probe(std::int32_t id, Http2Probe probe);
   void expire_probes(MonoTime now);
-
-  // parking.cc
-  void check_parking(MonoTime now);
-  void on_wake_timeout(MonoTime now);
-  void unpark();
-  void wake();
-  [[nodiscard]] MonoTime idle_deadline() const;
-
-  // pacing.cc
-  void resize_writes();
-  [[nodiscard]] bool take_turn(const Http2StatePtr& state);
-  [[nodiscard]] bool start_round();  // true if a stream was waiting for it
 
   Loop& loop;
   std::unique_ptr<ByteStream> stream;  // null: over
@@ -201,74 +138,32 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   MonoTime heading_since;
 
   WriteBatch batch;
-  std::size_t write_bytes = 128 * 1024;  // gathered before a write
-  std::vector<Http2StatePtr> round;      // the streams that have sent a frame in this round
-  MonoTime next_resize{};
-  MonoTime next_heartbeat{};
-  MonoTime heartbeat_sent_at{};  // of the oldest unanswered one, or later
-  Duration heartbeat_delay{};
-  std::size_t unanswered_heartbeats = 0;
-  bool sent_since_heartbeat = false;
-  RecentBytes recent_input;
   std::size_t queued_bytes = 0;  // of all streams
   std::size_t charged_bytes = 0; // of these, to options.share
-  std::size_t held_bytes = 0;    // of all streams
-  std::size_t owed_bytes = 0;    // of the connection's window, not given back yet
-  std::size_t lent_bytes = 0;    // by which stream windows exceed initial_window
-  std::size_t window_charge = 0; // to options.window_budget
-  std::uint32_t initial_window = options.stream_window_bytes;  // that the peer has acknowledged
-  std::uint32_t requested_window = initial_window;
-  MonoTime idle_windows_at = kNever;
-  Duration round_trip{};         // that windows must cover
-  Duration shortest_round_trip = hours(1);
-  PacketLoss packet_loss;
   std::vector<Http2StatePtr> writable;  // fell to the low mark in this flush
-  ResetBudget resets{options.reset_limit};
-  std::size_t peer_head_limit = 0;      // 0 until its settings arrive
   std::uint32_t heads_sent = 0;
-  bool refusing = false;  // a stream waits for the final GOAWAY, so later ones must too
-  bool flush_scheduled = false;
   int depth = 0;  // of calls into nghttp2 that call back
+  bool flush_scheduled = false;
   bool over = false;
 
+  PeerSettings peer;
+  Keepalive keepalive;
+  Heartbeats heartbeats{keepalive.last_received()};
+  IdleState idle{keepalive.last_received()};
+  FloodLimit flood{keepalive.last_received()};
+  InputWindows windows{options};
+  WritePacer pacer;
+  DrainState drain;
+  HeldPings held_pings;
+  SentProbes probes;
+  ResetBudget resets{options.reset_limit};
+  PacketLoss packet_loss;
+
   Timer timer;
-  MonoTime last_received;
-  const MonoTime opened_at = last_received;
   MonoTime postpone_at{};            // the timer is not postponed again before this
-  MonoTime last_sent{};              // a head or body
-  MonoTime ping_deadline = kNever;   // a ping is out
-  MonoTime asked_at = kNever;        // the first request since anything was received
-  MonoTime idle_since;
-  MonoTime drain_deadline = kNever;
   MonoTime next_decline = kNever;    // not after any stream's decline_at
-  MonoTime notice_deadline = kNever; // the first GOAWAY is out, the second follows the ping, or this
-  MonoTime linger_deadline = kNever; // our end is sent, the peer's is awaited
-  bool draining = false;             // by us
-  bool going_away = false;           // the peer
-  bool has_settings = false;         // of the peer
-  bool peer_has_extensions = false;
-  bool peer_takes_probes = false;
-  bool peer_parks = false;
-  bool wake_overdue = false;
-  std::uint32_t peer_workers = 1;
-  std::optional<std::list<Http2Core*>::iterator> parked;  // in options.parking
-  MonoTime parked_at{};
-  MonoTime trim_at = kNever;        // when it starts to count against the budget
-  MonoTime wake_deadline = kNever;  // the ping of wake() is out
-  bool silent = false;
   std::optional<Error> failure;      // why nghttp2 is ending the session
   std::string peer_reason;           // of its GOAWAY
-  TokenBucket tokens;                // for frames that carry nothing
-  MonoTime tokens_at;                // advances only when the tokens run out, which saves clock reads
-
-  struct SentProbe {
-    Http2Probe probe;
-    MonoTime deadline;
-  };
-  std::map<std::int32_t, SentProbe> probes;  // by stream
-  MonoTime probe_deadline = kNever;          // not after any probe's
-  std::vector<PingPayload> held_pings;
-  std::uint64_t ping_round = 0;              // a probe of an earlier round answers nothing
 };
 
 // Makes the nghttp2 session with its callbacks (callbacks.cc).

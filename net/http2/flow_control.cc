@@ -1,4 +1,4 @@
-// The windows that a session grants, and the room that it offers to its senders.
+// Applies the decisions of InputWindows and WritePacer, and limits the output that streams can queue.
 #include <nghttp2/nghttp2.h>
 
 #include <algorithm>
@@ -6,110 +6,59 @@
 #include "net/http2/core.h"
 #include "net/loop/loop.h"
 #include "net/socket/stream_share.h"
+#include "net/socket/tcp_limits.h"
 
 namespace mesh::net {
 namespace {
 
-constexpr std::uint32_t kReducedWindowBytes = 32 * 1024;
-constexpr Duration kInputRatePeriod = milliseconds(250);
-constexpr Duration kIdleWindowTime = seconds(2);
 constexpr std::size_t kShedAtBudgets = 2;
-
-std::size_t free_bytes_of(const FairBudget& budget) {
-  const std::size_t capacity = budget.capacity.load(std::memory_order_relaxed);
-  return capacity - std::min(capacity, budget.used.load(std::memory_order_relaxed));
-}
 
 }  // namespace
 
-void RecentBytes::add(std::size_t bytes, MonoTime now) {
-  if (now >= period_end_) {
-    previous_ = now < period_end_ + kInputRatePeriod ? current_ : 0;
-    current_ = 0;
-    period_end_ = now + kInputRatePeriod;
-  }
-  current_ += bytes;
-}
+// ---- input ----
 
-// Credit beyond what the path carries becomes a queue in a relay, where it delays every other stream. Twice
-// the recent input outgrows TCP's slow start, and limits that queue to about a second.
 void Http2Core::refill_connection_window() {
-  const auto target = static_cast<std::int32_t>(std::clamp<std::size_t>(
-      2 * recent_input.total(), options.connection_window_bytes, options.relayed_window_bytes_max));
-  const std::int32_t credit = target - nghttp2_session_get_local_window_size(nghttp2);
-  if (credit >= target / 8 && !holds_too_much())
-    nghttp2_submit_window_update(nghttp2, NGHTTP2_FLAG_NONE, 0, credit);
+  const std::int32_t credit = windows.relayed_credit(options, nghttp2_session_get_local_window_size(nghttp2));
+  if (credit != 0) nghttp2_submit_window_update(nghttp2, NGHTTP2_FLAG_NONE, 0, credit);
 }
 
 void Http2Core::refill_window(Http2StreamState& state) {
   const std::int32_t size = nghttp2_session_get_stream_effective_local_window_size(nghttp2, state.id);
   if (size < 0 || state.last_frame || state.resetting) return;
   const std::int64_t unused = size - nghttp2_session_get_stream_effective_recv_data_length(nghttp2, state.id);
-  // Half of the budget is kept for stalled input, so that large windows alone do not shrink the others.
-  const std::size_t free = free_bytes_of(*options.window_budget);
-  const std::size_t lendable = free - std::min(free, options.window_budget->capacity / 2);
-  lent_bytes -= state.window.extra_bytes();
+  const MonoTime idle_check_at = windows.idle_check_at();
   const std::size_t credit =
-      state.window.refill({.now = loop.turn_began(),
-                           .round_trip = round_trip,
-                           .initial_bytes = initial_window,
-                           .free_bytes = lendable,
-                           .promised_bytes = unused + static_cast<std::int64_t>(state.held)});
-  lent_bytes += state.window.extra_bytes();
-  charge_windows(window_bytes());
-  if (lent_bytes != 0 && idle_windows_at == kNever) {
-    idle_windows_at = loop.turn_began() + kIdleWindowTime;
-    arm_timer();
-  }
+      windows.refill(options, state.window,
+                     {.now = loop.turn_began(),
+                      .round_trip = heartbeats.round_trip(),
+                      .promised_bytes = unused + static_cast<std::int64_t>(state.held)});
+  if (windows.idle_check_at() != idle_check_at) arm_timer();
   if (credit != 0)
     nghttp2_submit_window_update(nghttp2, NGHTTP2_FLAG_NONE, state.id, static_cast<std::int32_t>(credit));
 }
 
-// Many long-lived streams are busy only once, and would otherwise use up the budget.
 void Http2Core::forget_idle_windows(MonoTime now) {
-  lent_bytes = 0;
-  for (const auto& [id, state] : states) {
-    if (state->held == 0) state->window.forget_extra_if_idle_since(now - kIdleWindowTime);
-    lent_bytes += state->window.extra_bytes();
-  }
-  charge_windows(window_bytes());
-  idle_windows_at = lent_bytes == 0 ? kNever : now + kIdleWindowTime;
+  for (const auto& [id, state] : states)
+    if (state->held == 0) windows.forget_if_idle(state->window, now);
+  windows.end_idle_check(options, now);
 }
 
-void Http2Core::charge_windows(std::size_t bytes) {
-  if (options.window_budget == nullptr || bytes == window_charge) return;
-  options.window_budget->used.fetch_add(bytes - std::exchange(window_charge, bytes),
-                                        std::memory_order_relaxed);
-}
-
-// A smaller initial window also takes back the unused credit of open streams (RFC 9113 section 6.9.2). A
-// connection may hold as much as it leaves free, so the one with the most stalled input is limited first.
-// Only our own peers get this: Go's client can send on the old credit after its acknowledgment, and Go's
-// server merges acknowledgments.
 void Http2Core::adjust_initial_window() {
-  if (!options.paced || requested_window != initial_window) return;
-  const std::size_t free = free_bytes_of(*options.window_budget);
-  const std::size_t stalled = held_bytes - std::min(held_bytes, lent_bytes);
-  if (initial_window == options.stream_window_bytes) {
-    if (held_bytes > kReducedWindowBytes && (held_bytes >= free || stalled > options.held_bytes_max / 2))
-      requested_window = std::min(kReducedWindowBytes, initial_window);
-  } else if (2 * (held_bytes + states.size() * options.stream_window_bytes) <
-             std::min(free, options.held_bytes_max)) {
-    requested_window = options.stream_window_bytes;
-  }
-  if (requested_window == initial_window) return;
-  const nghttp2_settings_entry entry{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, requested_window};
+  const std::optional<std::uint32_t> bytes = windows.resize_initial(options, states.size());
+  if (!bytes) return;
+  const nghttp2_settings_entry entry{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, *bytes};
   nghttp2_submit_settings(nghttp2, NGHTTP2_FLAG_NONE, &entry, 1);
 }
 
 void Http2Core::on_settings_acknowledged() {
-  if (round_trip == Duration{}) on_round_trip(last_received - opened_at, true);
-  if (requested_window == initial_window ||
-      nghttp2_session_get_local_settings(nghttp2, NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE) != requested_window)
-    return;
-  initial_window = requested_window;
+  heartbeats.on_settings_acknowledged(keepalive.last_received());
+  const std::uint32_t bytes =
+      nghttp2_session_get_local_settings(nghttp2, NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE);
+  if (!windows.on_initial_acknowledged(bytes)) return;
   for (const auto& [id, state] : states) refill_window(*state);
 }
+
+// ---- queued output ----
 
 // With a budget, a stream takes only what the peer's window lets it send, so a slow reader holds little here.
 bool Http2Core::has_room(const Http2StreamState& state) const {
@@ -143,6 +92,30 @@ void Http2Core::shed_if_overflowing() {
     if (over || !options.share->overflows(kShedAtBudgets)) return;
     if (state->core != nullptr) fail_stream(state, Http2Error::EnhanceYourCalm, why);
   }
+}
+
+// ---- pacing ----
+
+void Http2Core::resize_writes() {
+  const MonoTime now = loop.turn_began();
+  if (pacer.is_resize_due(now) && pacer.resize(send_rate(stream->descriptor()), now))
+    limit_unsent(stream->descriptor(), static_cast<int>(pacer.write_bytes()));
+}
+
+bool Http2Core::take_turn(const Http2StatePtr& state) {
+  const WritePacer::Turn turn = pacer.take_turn(state);
+  if (turn == WritePacer::Turn::Bulk) {
+    heartbeats.on_bulk_output();
+    if (options.paced) resize_writes();
+  }
+  return turn != WritePacer::Turn::Wait;
+}
+
+bool Http2Core::start_round() {
+  if (!pacer.in_round()) return false;
+  const bool blocked = stream->above_high_mark() || nghttp2_session_get_remote_window_size(nghttp2) <= 0;
+  return pacer.can_end_round(blocked, states.size()) &&
+         pacer.end_round([this](std::int32_t id) { nghttp2_session_resume_data(nghttp2, id); });
 }
 
 }  // namespace mesh::net

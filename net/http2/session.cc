@@ -15,19 +15,10 @@ namespace mesh::net {
 
 namespace {
 
-constexpr Duration kLingerMax = seconds(2);             // for the peer's end after ours
 constexpr Duration kDeclineDelay = seconds(2);          // for a client to read an error and stop its upload
-constexpr std::size_t kEmptyFramesBurst = 4096;         // frames that carry nothing
-constexpr std::size_t kEmptyFramesPerSecond = 2000;
-constexpr Duration kEmptyFrameCost = TokenBucket::cost(1, kEmptyFramesPerSecond);
-constexpr std::size_t kUnsentFramesMax = 4096;          // beside those of open streams: resets for a peer that does not read (CVE-2019-9514)
-constexpr std::size_t kFramesPerStream = 4;
 constexpr std::uint32_t kHeadsPerNameRefresh = 32;        // the HPACK table holds about 60 headers
 constexpr std::int32_t kUsableWindowBytes = 16 * 1024;
-constexpr std::size_t kBackloggedHeartbeats = 3;
 constexpr Duration kPostponeInterval = milliseconds(100);
-constexpr Duration kSlowPathDelay = milliseconds(10);
-constexpr Duration kRelayQueueDelay = milliseconds(100);  // beyond twice the round trip
 
 }  // namespace
 
@@ -42,11 +33,8 @@ Http2Core::Http2Core(std::unique_ptr<ByteStream> over_stream, Http2Session::Role
       role(as),
       options(with),
       observer(&to),
-      timer(loop, [this] { on_timer(); }),
-      last_received(loop.now()),
-      idle_since(last_received),
-      tokens(TokenBucket::cost(kEmptyFramesBurst, kEmptyFramesPerSecond)),
-      tokens_at(last_received) {}
+      keepalive(loop.now()),
+      timer(loop, [this] { on_timer(); }) {}
 
 Http2Core::~Http2Core() { nghttp2_session_del(nghttp2); }
 
@@ -71,34 +59,30 @@ void Http2Core::start(Bytes early) {
 // nghttp2 may still have requests queued.
 static void retire(Http2Core& core) {
   const bool client = core.role == Http2Session::Role::Client;
-  if (client && !std::exchange(core.going_away, true) && core.observer != nullptr) core.observer->on_going_away();
-  if (!core.draining && (!client || core.states.empty())) core.shut_down(kNever);
+  if (client && core.drain.on_going_away() && core.observer != nullptr) core.observer->on_going_away();
+  if (!core.drain.is_started() && (!client || core.states.empty())) core.shut_down(kNever);
 }
 
 void Http2Core::on_data(ByteView data) {
-  if (options.paced) last_received = loop.turn_began();  // heartbeats extend the linger
-  if (over || linger_deadline != kNever) return;
+  if (options.paced) keepalive.restart_interval(loop.turn_began());  // heartbeats extend the linger
+  if (over || drain.is_lingering()) return;
   const auto keep = shared_from_this();
-  last_received = loop.turn_began();
-  asked_at = kNever;
+  const MonoTime now = loop.turn_began();
   // The timer is set for this ping's deadline, which may be much later than the next ping is due.
-  const bool woke = std::exchange(wake_deadline, kNever) != kNever;
-  if (std::exchange(ping_deadline, kNever) != kNever || woke) arm_timer();
+  const bool woke = idle.on_input();
+  if (keepalive.on_input(now) || woke) arm_timer();
   options.received_bytes.add(data.size());
-  if (options.relayed_window_bytes_max != 0) recent_input.add(data.size(), last_received);
-  if (probe_deadline != kNever) {  // any input shows that the application is alive
-    probe_deadline = kNever;
-    probes.clear();
-  }
+  if (options.relayed_window_bytes_max != 0) windows.on_relayed_input(data.size(), now);
+  probes.on_input();
   ++depth;
   const auto taken = nghttp2_session_mem_recv(nghttp2, reinterpret_cast<const std::uint8_t*>(data.data()), data.size());
   --depth;
   if (!over && stream->at_record_limit()) retire(*this);
-  if (!over && (std::exchange(silent, false) || woke) && observer != nullptr) observer->on_silence(false);
+  if (!over && (keepalive.end_silence() || woke) && observer != nullptr) observer->on_silence(false);
   if (over) return;
   if (headers_deadline() != kNever) arm_timer();
-  if (options.paced) send_heartbeat(data.size());
-  const bool piles_up = nghttp2_session_get_outbound_queue_size(nghttp2) > kUnsentFramesMax + kFramesPerStream * states.size();
+  if (options.paced && heartbeats.is_due(data.size(), keepalive.last_received())) send_heartbeat();
+  const bool piles_up = FloodLimit::piles_up(nghttp2_session_get_outbound_queue_size(nghttp2), states.size());
   if (taken >= 0 && !piles_up) return schedule_flush_if_needed();
   if (piles_up || taken == NGHTTP2_ERR_FLOODED || taken == NGHTTP2_ERR_TOO_MANY_SETTINGS)
     return finish(error(Code::Overloaded, "{} is flooding the connection", stream->remote().to_string()));
@@ -108,13 +92,13 @@ void Http2Core::on_data(ByteView data) {
 
 void Http2Core::on_end() {
   if (over) return;
-  const bool drained = states.empty() && (draining || going_away);
-  if (linger_deadline != kNever || drained || failure) return finish(end_of_drain());
+  const bool drained = states.empty() && drain.is_ending();
+  if (drain.is_lingering() || drained || failure) return finish(end_of_drain());
   finish(error(Code::Unavailable, "{} closed the connection{}{}", stream->remote().to_string(),
                peer_reason.empty() ? "" : ": ", peer_reason));
 }
 
-void Http2Core::on_failed(const Error& why) { finish(linger_deadline != kNever ? end_of_drain() : Status(why)); }
+void Http2Core::on_failed(const Error& why) { finish(drain.is_lingering() ? end_of_drain() : Status(why)); }
 
 // How a session ended that has nothing left to do: in order, unless one side had a reason.
 Status Http2Core::end_of_drain() const {
@@ -129,7 +113,7 @@ void Http2Core::finish(Status why) {
   unpark();
   timer.stop();
   charge_share(0);
-  charge_windows(0);
+  windows.refund(options);
   const Error reason = why.ok() ? error(Code::Unavailable, "the connection is closed") : why.error();
   last_found = nullptr;
   for (auto& [id, state] : std::exchange(states, {})) {
@@ -139,7 +123,7 @@ void Http2Core::finish(Status why) {
     Http2StreamObserver* to = std::exchange(state->observer, nullptr);
     if (to != nullptr && !(state->remote_ended && state->local_ended)) to->on_reset(Http2Error::Cancel, reason);
   }
-  probes.clear();
+  probes.release_all();
   stream.reset();
   if (Http2SessionObserver* to = std::exchange(observer, nullptr); to != nullptr) to->on_closed(why);
 }
@@ -157,8 +141,8 @@ void Http2Core::abandon() {
   unpark();
   timer.stop();
   charge_share(0);
-  charge_windows(0);
-  probes.clear();
+  windows.refund(options);
+  probes.release_all();
   if (depth == 0) {
     nghttp2_session_terminate_session(nghttp2, NGHTTP2_NO_ERROR);
     nghttp2_session_send(nghttp2);
@@ -176,12 +160,11 @@ void Http2Core::close_later(Error why) {
 void Http2Core::shut_down(MonoTime deadline) {
   if (over) return;
   unpark();
-  drain_deadline = std::min(drain_deadline, deadline);
-  if (!std::exchange(draining, true)) {
+  if (drain.start(deadline)) {
     if (role == Http2Session::Role::Server) {
       // What the client has sent before it hears of this is still served: its requests are counted a round trip later.
       // That may take long, behind what a slow client has not read yet.
-      notice_deadline = loop.now() + options.keepalive_time_max;
+      drain.on_notice_sent(loop.now() + options.keepalive_time_max);
       nghttp2_submit_shutdown_notice(nghttp2);
       nghttp2_submit_ping(nghttp2, NGHTTP2_FLAG_NONE, nullptr);
     } else {
@@ -193,13 +176,12 @@ void Http2Core::shut_down(MonoTime deadline) {
 }
 
 void Http2Core::drain_further() {
-  if (std::exchange(notice_deadline, kNever) == kNever) return;
+  if (!drain.end_notice()) return;
   std::int32_t last = nghttp2_session_get_last_proc_stream_id(nghttp2);
   for (Http2StatePtr state = find(last); state != nullptr && state->refused; state = find(last)) last = std::max(last - 2, 0);
   nghttp2_submit_goaway(nghttp2, NGHTTP2_FLAG_NONE, last, NGHTTP2_NO_ERROR, nullptr, 0);
   for (const auto& [id, state] : states)
     if (state->refused && id <= last) nghttp2_submit_rst_stream(nghttp2, NGHTTP2_FLAG_NONE, id, NGHTTP2_REFUSED_STREAM);
-  refusing = false;
   schedule_flush();
 }
 
@@ -218,15 +200,15 @@ Http2StatePtr Http2Core::add(std::int32_t id) {
   state->core = this;
   state->id = id;
   last_found = states.emplace(id, state).first->second.get();
-  if (parked) unpark();
+  if (idle.is_parked()) unpark();
   return state;
 }
 
 void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
   last_found = nullptr;
   states.erase(state->id);
-  lent_bytes -= state->window.extra_bytes();
-  if (!probes.empty()) probes.erase(state->id);
+  windows.on_stream_closed(state->window);
+  probes.release(state->id);
   if (!held_pings.empty()) acknowledge_pings();
   if (heading == state) heading.reset();
   state->core = nullptr;
@@ -234,13 +216,13 @@ void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
   state->queue.clear();
   release_held(*state, state->held);
   if (states.empty()) {
-    idle_since = loop.now();
+    idle.on_idle(loop.now());
     if (options.idle_time_max != Duration::zero()) arm_timer();
   }
   if (options.reset_limit != Http2ResetLimit::None) {
     if (code != Http2Error::NoError || state->resetting) resets.on_reset(loop.turn_began());
-    if (states.empty() && (going_away || resets.is_spent(loop.turn_began()))) shut_down(loop.turn_began() + kLingerMax);
-    else if (going_away && !over) resume_late_bodies();
+    if (states.empty() && (drain.is_going_away() || resets.is_spent(loop.turn_began()))) shut_down(loop.turn_began() + kLingerMax);
+    else if (drain.is_going_away() && !over) resume_late_bodies();
   }
   Http2StreamObserver* to = std::exchange(state->observer, nullptr);
   if (to == nullptr) return;
@@ -252,9 +234,8 @@ void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
 
 void Http2Core::release_held(Http2StreamState& state, std::size_t bytes) {
   state.held -= bytes;
-  held_bytes -= bytes;
-  if (owed_bytes == 0 || holds_too_much() || over) return;
-  nghttp2_session_consume_connection(nghttp2, std::exchange(owed_bytes, 0));
+  const std::size_t credit = windows.release(options, bytes);
+  if (credit != 0 && !over) nghttp2_session_consume_connection(nghttp2, credit);
 }
 
 void Http2Core::consume(Http2StreamState& state, std::size_t bytes) {
@@ -263,7 +244,7 @@ void Http2Core::consume(Http2StreamState& state, std::size_t bytes) {
   release_held(state, bytes);
   if (!state.last_frame) {
     if (options.window_budget == nullptr) nghttp2_session_consume_stream(nghttp2, state.id, bytes);
-    else if (state.window.on_consumed(bytes, initial_window)) refill_window(state);
+    else if (state.window.on_consumed(bytes, windows.initial_bytes())) refill_window(state);
   }
   schedule_flush_if_needed();
 }
@@ -276,8 +257,8 @@ void Http2Core::resume(Http2StreamState& state) {
 void Http2Core::submit_reset(Http2StreamState& state, Http2Error code) {
   if (std::exchange(state.resetting, true)) return;
   // gRPC's C core repeats a call only if a GOAWAY excludes its stream, not after RST_STREAM.
-  if (code == Http2Error::RefusedStream && notice_deadline != kNever) {
-    refusing = state.refused = true;
+  if (code == Http2Error::RefusedStream && drain.defer_refusal()) {
+    state.refused = true;
     return;
   }
   nghttp2_submit_rst_stream(nghttp2, NGHTTP2_FLAG_NONE, state.id, static_cast<std::uint32_t>(code));
@@ -354,7 +335,7 @@ void Http2Core::schedule_flush() {
 // Most input needs no reply. The conditions are those under which flush() has anything to do.
 void Http2Core::schedule_flush_if_needed() {
   if (nghttp2_session_want_write(nghttp2) != 0 || nghttp2_session_want_read(nghttp2) == 0 || options.relayed_window_bytes_max != 0 ||
-      charged_bytes != 0 || !round.empty() || (window_bytes() != window_charge && options.window_budget != nullptr))
+      charged_bytes != 0 || pacer.in_round() || windows.needs_charge(options))
     schedule_flush();
 }
 
@@ -362,14 +343,14 @@ void Http2Core::schedule_flush_if_needed() {
 bool Http2Core::refreshes_names() { return options.agent_extensions && heads_sent++ % kHeadsPerNameRefresh == 0; }
 
 bool Http2Core::room() {
-  if (batch.bytes() >= write_bytes) batch.write_to(*stream);
+  if (batch.bytes() >= pacer.write_bytes()) batch.write_to(*stream);
   return !stream->above_high_mark();
 }
 
 void Http2Core::flush() {
-  if (over || linger_deadline != kNever) return;
+  if (over || drain.is_lingering()) return;
   const auto keep = shared_from_this();
-  if ((held_bytes != 0 || requested_window != options.stream_window_bytes) && options.window_budget != nullptr) adjust_initial_window();
+  adjust_initial_window();
   if (options.relayed_window_bytes_max != 0) refill_connection_window();
   ++depth;
   int result = nghttp2_session_send(nghttp2);
@@ -379,7 +360,7 @@ void Http2Core::flush() {
   batch.write_to(*stream);
   if (result != 0) return finish(error(Code::Internal, "HTTP/2 to {}: {}", stream->remote().to_string(), nghttp2_strerror(result)));
   charge_share(queued_bytes);
-  if (window_bytes() != window_charge) charge_windows(window_bytes());
+  windows.charge(options);
   if (charged_bytes != 0) shed_if_overflowing();
   tell_writable();
   end_if_done();
@@ -394,49 +375,47 @@ void Http2Core::end_if_done() {
   if (over || nghttp2_session_want_read(nghttp2) != 0 || nghttp2_session_want_write(nghttp2) != 0) return;
   if (failure) return finish(*failure);
   stream->shutdown_write();
-  linger_deadline = loop.now() + kLingerMax;
+  drain.linger(loop.now());
   arm_timer();
 }
 
 // ---- time and floods ----
 
 bool Http2Core::afford_frame() {
-  if (tokens.try_take(tokens_at, kEmptyFrameCost)) return true;
-  tokens_at = loop.now();
-  return tokens.try_take(tokens_at, kEmptyFrameCost);
+  if (flood.try_take()) return true;
+  flood.advance(loop.now());
+  return flood.try_take();
 }
-
-void Http2Core::earn_frames(double count) { tokens.refund(duration_cast<Duration>(count * kEmptyFrameCost)); }
 
 void Http2Core::on_timer() {
   const auto keep = shared_from_this();
   const MonoTime now = loop.now();
-  if (now >= linger_deadline && now < drain_deadline && still_delivers(now)) linger_deadline = now + kLingerMax;
-  if (now >= linger_deadline) return finish(end_of_drain());
+  if (drain.has_lingered(now) && !drain.is_overdue(now) && still_delivers(now)) drain.linger(now);
+  if (drain.has_lingered(now)) return finish(end_of_drain());
   if (now >= settings_deadline()) return finish(error(Code::Timeout, "timed out waiting for HTTP/2 settings from {}", stream->remote().to_string()));
   if (now >= headers_deadline()) return finish(error(Code::Timeout, "timed out reading headers from {}", stream->remote().to_string()));
   if (now >= next_decline) decline_overdue(now);
-  if (now >= notice_deadline) drain_further();
-  if (now >= drain_deadline) return finish(error(Code::Unavailable, "the connection's drain timeout expired"));
-  if (now >= idle_windows_at) forget_idle_windows(now);
-  if (now >= probe_deadline) expire_probes(now);
+  if (drain.is_notice_overdue(now)) drain_further();
+  if (drain.is_overdue(now)) return finish(error(Code::Unavailable, "the connection's drain timeout expired"));
+  if (now >= windows.idle_check_at()) forget_idle_windows(now);
+  if (now >= probes.deadline()) expire_probes(now);
   if (!over && options.parking != nullptr) check_parking(now);
   if (!over) check_silence(now);
   if (over) return;
-  if (linger_deadline == kNever && now >= idle_deadline()) return shut_down(now + kLingerMax);
+  if (!drain.is_lingering() && now >= idle_deadline()) return shut_down(now + kLingerMax);
   arm_timer();
 }
 
 // What the kernel has not sent yet is lost, too, when the peer's next frame meets a closed socket.
 bool Http2Core::still_delivers(MonoTime now) const {
   // The bytes may be waiting in a relay, so only the peer can tell.
-  if (options.paced) return now < last_received + std::max(options.silence_timeout, options.keepalive_interval + options.keepalive_time_max);
+  if (options.paced) return now < keepalive.last_received() + std::max(options.silence_timeout, options.keepalive_interval + options.keepalive_time_max);
   int unsent = 0;
   ::ioctl(stream->descriptor(), SIOCOUTQ, &unsent);
-  return (stream->queued_bytes() != 0 || unsent > 0) && now < last_received + options.keepalive_interval;
+  return (stream->queued_bytes() != 0 || unsent > 0) && now < keepalive.last_received() + options.keepalive_interval;
 }
 
-MonoTime Http2Core::settings_deadline() const { return has_settings || role == Http2Session::Role::Client ? kNever : idle_since + options.settings_time_max; }
+MonoTime Http2Core::settings_deadline() const { return peer.received() || role == Http2Session::Role::Client ? kNever : idle.since() + options.settings_time_max; }
 
 MonoTime Http2Core::headers_deadline() const {
   return heading == nullptr || options.headers_time_max == Duration::zero() ? kNever : heading_since + options.headers_time_max;
@@ -444,9 +423,9 @@ MonoTime Http2Core::headers_deadline() const {
 
 void Http2Core::arm_timer() {
   if (over) return;
-  MonoTime next = std::min({linger_deadline, drain_deadline, notice_deadline, next_decline, settings_deadline(), headers_deadline()});
-  if (linger_deadline != kNever) return timer.start_at(next);
-  next = std::min({next, silence_deadline(), probe_deadline, idle_windows_at, idle_deadline(), wake_deadline, trim_at});
+  MonoTime next = std::min({drain.next_deadline(), next_decline, settings_deadline(), headers_deadline()});
+  if (drain.is_lingering()) return timer.start_at(next);
+  next = std::min({next, silence_deadline(), probes.deadline(), windows.idle_check_at(), idle_deadline(), idle.deadline()});
   if (next == timer.deadline()) return;
   // Each request and its response would move the timer back and forth. If it fires early, on_timer() arms it again.
   if (next > timer.deadline()) {
@@ -542,8 +521,7 @@ void Http2Stream::end_with(HttpHeaders trailers) {
   if (core->options.to_application && !trailers.fields().empty()) {
     std::size_t bytes = 0;
     for (const auto& [name, value] : trailers.fields()) bytes += name.size() + value.size() + kHeaderCostBytes;
-    const bool announced = core->has_settings && core->peer_head_limit != kNoHeadLimit;
-    const std::size_t limit = announced ? core->peer_head_limit : kHttp2UsualHeadBytes;
+    const std::size_t limit = core->peer.trailer_limit();
     if (bytes > limit) return core->reject_large_headers(*state_, bytes, limit);
   }
   state_->trailers = std::move(trailers);
@@ -567,7 +545,7 @@ bool Http2Stream::has_lost_connection() const { return state_->connection_lost; 
 void Http2Stream::check_head(std::size_t bytes) {
   Http2Core* core = state_->core;
   if (core == nullptr) return;
-  if (core->has_settings && bytes > core->peer_head_limit) return core->reject_large_headers(*state_, bytes, core->peer_head_limit);
+  if (core->peer.received() && bytes > core->peer.head_limit()) return core->reject_large_headers(*state_, bytes, core->peer.head_limit());
   state_->head_bytes = static_cast<std::uint32_t>(bytes);
 }
 
@@ -575,7 +553,7 @@ void Http2Stream::set_decline_code(Http2Error code) { state_->decline_code = cod
 
 void Http2Stream::delay_decline() { state_->delays_decline = true; }
 
-bool Http2Stream::has_agent_extensions() const { return state_->core != nullptr && state_->core->peer_has_extensions; }
+bool Http2Stream::has_agent_extensions() const { return state_->core != nullptr && state_->core->peer.has_extensions(); }
 
 bool Http2Stream::half_close() {
   if (!has_agent_extensions()) return false;
@@ -633,24 +611,24 @@ std::unique_ptr<Http2Stream> Http2Session::request(Http2HeaderList head, Http2St
   if (core_->checks_responses()) state->response.set_method(head.front().value);
   if (core_->options.to_application) core_->resets.on_request();
   core_->schedule_flush();
-  if (core_->asked_at == kNever && core_->options.request_silence_max != Duration::zero() && !core_->silent) {
-    core_->asked_at = core_->loop.now();
+  if (core_->keepalive.times_next_request(core_->options)) {
+    core_->keepalive.on_request(core_->loop.now());
     core_->arm_timer();
   }
   return std::make_unique<Http2Stream>(std::move(state));
 }
 
 bool Http2Session::accepting() const {
-  return !core_->over && !core_->draining && !core_->going_away && !core_->failure && core_->linger_deadline == kNever;
+  return !core_->over && !core_->drain.is_ending() && !core_->failure && !core_->drain.is_lingering();
 }
 
 std::size_t Http2Session::streams_allowed() const {
   return std::max<std::size_t>(1, nghttp2_session_get_remote_settings(core_->nghttp2, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS));
 }
 
-std::size_t Http2Session::safe_head_bytes() const { return std::min(core_->peer_head_limit, kHttp2UsualHeadBytes); }
+std::size_t Http2Session::safe_head_bytes() const { return std::min(core_->peer.head_limit(), kHttp2UsualHeadBytes); }
 
-bool Http2Session::has_settings() const { return core_->has_settings; }
+bool Http2Session::has_settings() const { return core_->peer.received(); }
 bool Http2Session::takes_extended_connect() const {
   return nghttp2_session_get_remote_settings(core_->nghttp2, NGHTTP2_SETTINGS_ENABLE_CONNECT_PROTOCOL) == 1;
 }
@@ -658,32 +636,32 @@ bool Http2Session::takes_extended_connect() const {
 void Http2Session::shut_down(MonoTime deadline) { core_->shut_down(deadline); }
 void Http2Session::close(Error why) { core_->close_later(std::move(why)); }
 void Http2Session::wake() { core_->wake(); }
-std::size_t Http2Session::peer_workers() const { return core_->peer_workers; }
+std::size_t Http2Session::peer_workers() const { return core_->peer.workers(); }
 
 Http2Load Http2Session::load(bool has_bulk) const {
-  if (core_->silent) return Http2Load::Silent;
-  if (core_->wake_deadline != kNever) return Http2Load::Waking;
-  if (core_->parked) return Http2Load::Parked;
+  if (core_->keepalive.is_silent()) return Http2Load::Silent;
+  if (core_->idle.is_waking()) return Http2Load::Waking;
+  if (core_->idle.is_parked()) return Http2Load::Parked;
   if (core_->states.empty()) return Http2Load::Clear;
-  if (core_->unanswered_heartbeats >= kBackloggedHeartbeats || core_->holds_too_much() ||
+  if (core_->heartbeats.is_backlogged() || core_->windows.holds_too_much(core_->options) ||
       nghttp2_session_get_remote_window_size(core_->nghttp2) < kUsableWindowBytes)
     return Http2Load::Blocked;
   if (core_->options.reset_limit != Http2ResetLimit::None && !core_->resets.admits(core_->states.size(), core_->loop.turn_began()))
     return Http2Load::Fragile;
   if (!has_bulk) return Http2Load::Clear;
-  return core_->delay() > kSlowPathDelay ? Http2Load::QueuedBulk : Http2Load::Bulk;
+  return core_->heartbeats.is_path_slow(core_->loop.turn_began()) ? Http2Load::QueuedBulk : Http2Load::Bulk;
 }
 
 // Behind a relay, the losses are on another TCP connection and show only as a delay.
 bool Http2Session::poll_congestion() {
   if (core_->states.size() < 2) return false;
-  if (core_->options.relayed_window_bytes_max != 0 && core_->delay() > 2 * core_->shortest_round_trip + kRelayQueueDelay) return true;
+  if (core_->options.relayed_window_bytes_max != 0 && core_->heartbeats.is_path_queued(core_->loop.turn_began())) return true;
   return poll_loss();
 }
 
 bool Http2Session::poll_loss() { return !core_->over && core_->packet_loss.poll(core_->stream->descriptor(), core_->loop.turn_began()); }
 
-MonoTime Http2Session::last_received() const { return core_->last_received; }
+MonoTime Http2Session::last_received() const { return core_->keepalive.last_received(); }
 std::size_t Http2Session::streams() const { return core_->states.size(); }
 std::size_t Http2Session::incomplete_header_bytes() const { return core_->heading == nullptr ? 0 : core_->heading->incoming_bytes; }
 std::size_t Http2Session::queued_bytes() const { return core_->queued_bytes; }

@@ -12,7 +12,9 @@ from tree import CODE, Finding, code_with_directives, includes, line_of
 CORES = [
     "raft/*",
     "federation/link_schedule.*",
-    "net/http2/receive_window.*",
+    "net/http2/drain_state.*", "net/http2/flood_limit.*", "net/http2/heartbeats.*", "net/http2/held_pings.*", "net/http2/idle_state.*",
+    "net/http2/input_windows.*", "net/http2/keepalive.*", "net/http2/peer_settings.*", "net/http2/receive_window.*",
+    "net/http2/sent_probes.*", "net/http2/write_pacer.*",
     "gossip/*",
     "model/*",
     # The log runs in the simulator on a simulated disk: it reaches the real one through storage/disk.h only.

@@ -46,6 +46,8 @@ unit_net = executable('unit_net',
   'net/http1/header_list_test.cc', 'net/http/gzip_streams_test.cc',
   'net/socket/connect_test.cc', 'net/http2/flow_control_test.cc', 'net/http2/liveness_test.cc', 'net/http2/response_check_test.cc', 'net/http/pool_sharing_test.cc', 'net/http/pool_spread_test.cc', 'net/http2/http2_session_test.cc', 'net/http/http_stream_test.cc', 'net/http/pool_age_test.cc', 'net/http/pool_parking_test.cc',
   'net/loop/loop_test.cc', 'net/host/resolv_conf_test.cc', 'net/rpc/rpc_grpc_test.cc', 'net/rpc/rpc_http2_test.cc', 'net/rpc/rpc_redial_test.cc', 'net/rpc/rpc_test.cc', 'net/rpc/rpc_tls_test.cc',
+  'net/http2/drain_state_test.cc', 'net/http2/flood_limit_test.cc', 'net/http2/heartbeats_test.cc', 'net/http2/held_pings_test.cc', 'net/http2/idle_state_test.cc',
+  'net/http2/input_windows_test.cc', 'net/http2/keepalive_test.cc', 'net/http2/peer_settings_test.cc', 'net/http2/sent_probes_test.cc', 'net/http2/write_pacer_test.cc',
   'net/oidc_test.cc',
   'net/loop/callback_scope_test.cc', 'net/loop/loop_owner_test.cc', 'net/loop/loop_call_test.cc', 'net/loop/send_batch_test.cc', 'net/loop/work_queue_test.cc', 'net/host/socket_owner_test.cc', 'net/socket/stream_share_test.cc', 'net/socket/stream_test.cc', 'net/socket/tcp_limits_test.cc', 'net/socket/udp_test.cc', 'net/url_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [net, unit_test_dep])

@@ -1,0 +1,48 @@
+#include "net/http2/idle_state.h"
+
+namespace mesh::net {
+namespace {
+
+constexpr Duration kLastWakeWait = milliseconds(10);
+
+}  // namespace
+
+bool IdleState::can_park(const Http2Parking& parking, MonoTime now) const {
+  return !parked_ && !is_waking() && now >= parks_at(parking);
+}
+
+void IdleState::park(Http2Parking& parking, Http2Core* connection, MonoTime now) {
+  position_ = parking.parked.insert(parking.parked.end(), connection);
+  parked_ = true;
+  parked_at_ = now;
+  trim_at_ = now + parking.grace;
+}
+
+void IdleState::unpark(Http2Parking& parking, MonoTime now) {
+  parking.parked.erase(std::exchange(position_, {}));
+  parked_ = false;
+  trim_at_ = kNever;
+  since_ = now;
+}
+
+bool IdleState::is_surplus(const Http2Parking& parking, MonoTime now) const {
+  return parking.parked.size() > parking.connections_max && parked_at_ + parking.grace <= now;
+}
+
+void IdleState::on_wake_ping(const Http2Parking& parking, Duration round_trip, MonoTime now) {
+  wake_deadline_ = now + parking.wake_timeout + 2 * round_trip;
+  wake_overdue_ = false;
+}
+
+IdleState::Action IdleState::on_timer(MonoTime now) {
+  if (now >= wake_deadline_) {
+    if (std::exchange(wake_overdue_, true)) return Action::Close;
+    wake_deadline_ = now + kLastWakeWait;  // this process may have been paused, so read once more
+    return Action::None;
+  }
+  if (now < trim_at_) return Action::None;
+  trim_at_ = kNever;
+  return Action::Trim;
+}
+
+}  // namespace mesh::net
