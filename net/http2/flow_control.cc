@@ -24,7 +24,7 @@ void Http2Core::refill_connection_window() {
 
 void Http2Core::refill_window(Http2StreamState& state) {
   const std::int32_t size = nghttp2_session_get_stream_effective_local_window_size(nghttp2, state.id);
-  if (size < 0 || state.last_frame || state.resetting) return;
+  if (over || size < 0 || state.last_frame || state.resetting) return;
   const std::int64_t unused = size - nghttp2_session_get_stream_effective_recv_data_length(nghttp2, state.id);
   const MonoTime idle_check_at = windows.idle_check_at();
   const std::size_t credit =

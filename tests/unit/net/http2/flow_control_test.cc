@@ -120,6 +120,24 @@ TEST_CASE("http2: stalled readers shrink their connection's windows, lose nothin
   EXPECT(wait_for(pair.loop, [&] { return later_receiver.body.size() == kInitialWindow; }));
 }
 
+TEST_CASE("http2: input that is consumed while its connection closes is not charged to the budget") {
+  const auto budget = std::make_shared<FairBudget>(128 * kMib);
+  StreamRecord uploads[2];
+  Pair pair({}, {.stream_window_bytes = 64 * kKib, .window_budget = budget});
+  pair.server.consume_at_once = false;
+  for (StreamRecord& upload : uploads) {
+    StreamRecord& served = pair.ask(upload, false);
+    (void)upload.stream->send(Bytes(48 * kKib, 'x'));
+    REQUIRE(wait_for(pair.loop, [&] { return served.body.size() == 48 * kKib; }));
+  }
+  const auto& served = pair.server.requests;
+  served[0]->on_event = [&] { served[1]->stream->consume(48 * kKib); };
+  served[1]->on_event = [&] { served[0]->stream->consume(48 * kKib); };
+  pair.server.session->close(error(Code::Unavailable, "closed by the test"));
+  REQUIRE(wait_for(pair.loop, [&] { return pair.server.closed.has_value(); }));
+  EXPECT_EQ(budget->used.load(), 0U);
+}
+
 TEST_CASE("http2: padding does not use up an adaptive window") {
   RawPeer peer({.stream_window_bytes = 65'535, .window_budget = std::make_shared<FairBudget>(0)});
   peer.feed(frame(http2_frames::kSettings, http2_frames::kAck, 0, "") + frame(1, 4, 1, get()));
