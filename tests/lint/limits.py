@@ -1,4 +1,5 @@
-"""Rule "limits": a file has at most 800 lines, a function at most 70, a product folder at most 45 sources.
+"""Rule "limits": a file has at most 800 lines, a function at most 70, a product folder at most 45 sources,
+and a product class at most 40 data members.
 
 ratchet.txt may grant an older excess: it may shrink, never grow, and an entry that is no longer needed is a finding.
 The rule also compares the limits in the manual with the code (documented_limits.py).
@@ -7,11 +8,14 @@ import collections
 
 import documented_limits
 from functions import functions
+from members import classes
 from tree import Finding
 
 FILE_LINES_MAX = 800
 FUNCTION_LINES_MAX = 70
 FOLDER_SOURCES_MAX = 45
+CLASS_MEMBERS_MAX = 40
+LOWER_MEMBER_LIMITS = {("agent/proxy/http/http_call.h", "HttpCall"): 30}
 RATCHET = "tests/lint/ratchet.txt"
 
 
@@ -24,21 +28,24 @@ def all_functions(tree):
 
 
 def _granted(tree):
-    """{(path, function name or ""): lines}; a line of the file is "PATH LINES" or "PATH FUNCTION LINES"."""
+    """{(path, name): size}; a line of the file is "PATH LINES", "PATH FUNCTION LINES" or "PATH class NAME MEMBERS"."""
     granted = {}
     for line in tree.get(RATCHET, "").splitlines():
         words = line.split("#")[0].split()
         if words:
-            granted[(words[0], words[1] if len(words) == 3 else "")] = int(words[-1])
+            granted[(words[0], " ".join(words[1:-1]))] = int(words[-1])
     return granted
 
 
 def _sized(tree):
-    """(path, function name or "", line, lines, maximum)."""
+    """(path, name in the ratchet, line, size, maximum, unit)."""
     for path, text in tree.cpp().items():
-        yield path, "", 0, line_count(text), FILE_LINES_MAX
+        yield path, "", 0, line_count(text), FILE_LINES_MAX, "lines"
+        for c in [] if path.startswith(("tests/", "bench/")) else classes(path, text):
+            maximum = LOWER_MEMBER_LIMITS.get((path, c.name), CLASS_MEMBERS_MAX)
+            yield path, f"class {c.name}", c.line, c.members, maximum, "data members"
     for f in all_functions(tree):
-        yield f.path, f.name, f.line, f.lines, FUNCTION_LINES_MAX
+        yield f.path, f.name, f.line, f.lines, FUNCTION_LINES_MAX, "lines"
 
 
 def _crowded_folders(tree):
@@ -49,17 +56,17 @@ def _crowded_folders(tree):
 
 def check(tree):
     findings, granted = _crowded_folders(tree) + documented_limits.check(tree), _granted(tree)
-    for path, name, line, lines, maximum in _sized(tree):
-        if lines <= maximum:
+    for path, name, line, size, maximum, unit in _sized(tree):
+        if size <= maximum:
             continue
-        what = f"{name}() " if name else ""
+        what = f"{name} " if name.startswith("class ") else f"{name}() " if name else ""
         allowed = granted.pop((path, name), None)
         if allowed is None:
-            findings.append(Finding(path, line, "limits", f"{what}has {lines} lines, {maximum} are allowed"))
-        elif lines > allowed:
-            findings.append(Finding(path, line, "limits", f"{what}grew to {lines} lines, the ratchet is at {allowed}"))
-        elif lines < allowed:
-            findings.append(Finding(path, line, "limits", f"{what}shrank to {lines} lines: lower the ratchet from {allowed}"))
+            findings.append(Finding(path, line, "limits", f"{what}has {size} {unit}, {maximum} are allowed"))
+        elif size > allowed:
+            findings.append(Finding(path, line, "limits", f"{what}grew to {size} {unit}, the ratchet is at {allowed}"))
+        elif size < allowed:
+            findings.append(Finding(path, line, "limits", f"{what}shrank to {size} {unit}: lower the ratchet from {allowed}"))
     return findings + [Finding(RATCHET, 0, "limits", f"{path} {name} is within the limit: remove its line")
                        for path, name in granted]
 

@@ -3,12 +3,14 @@ import fnmatch
 
 import calls
 import layers
+import limits
 from tree import Finding
 
 
 def check(tree):
     patterns = {
         "tests/lint/calls.py": calls.CORES + calls.EXCEPT + calls.CLOCKLESS + calls.NAME_INPUTS,
+        "tests/lint/limits.py": [path for path, _ in limits.LOWER_MEMBER_LIMITS],
         "tests/lint/layers.py": [place for _, places in layers.WALLS for place in places]
         + [pattern for pattern, _ in layers.EXTRA] + [folder + "*" for folder in layers.WITHIN_LAYER]
         + [f"agent/proxy/{prefix}*" for prefixes in layers.PROXY_LAYERS.values() for prefix in prefixes],

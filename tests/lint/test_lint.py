@@ -10,6 +10,7 @@ import documented_limits
 import headers
 import layers
 import limits
+import members
 import messages
 import patterns
 import releases
@@ -136,6 +137,55 @@ class Limits(unittest.TestCase):
         self.assertEqual(self.ratchet("net/a.cc f 80", 75), [("net/a.cc", "f() shrank to 75 lines")])
         self.assertEqual(self.ratchet("net/a.cc f 80", 60), [(limits.RATCHET, "net/a.cc f is within the limit")])
         self.assertEqual(self.ratchet("net/gone.cc 900", 60), [(limits.RATCHET, "net/gone.cc  is within the limit")])
+
+
+class Members(unittest.TestCase):
+    def counts(self, text):
+        return {c.name: c.members for c in members.classes("a.h", text)}
+
+    def test_data_members(self):
+        for body, count in [("int a, b = f(1, 2), c{3};", 3), ("std::map<int, std::pair<A, B>> a{};", 1), ("char a[4]; int b : 2;", 2),
+                            ("UniqueFunction<void(int, int)> a;", 1), ("void (*a)(int, int) = nullptr;", 1), ("int a = 1 << 4, b;", 2),
+                            ("private: [[no_unique_address]] B a; alignas(8) mutable int b;", 2), ("decltype(f()) a;", 1),
+                            ("Timer a{loop, [this] { int b; f(); }};", 1), ("B a = [] { return 1; }();", 1), ("enum { X, Y } a;", 1),
+                            ("A() : a{1}, b(2), c{} {} int a;", 1), ("int f() const { int b; } int a;", 1), ("MESH_FIELDS(A, B) int a;", 1),
+                            ("A& operator=(A b) { f(); } int a;", 1), ("bool operator<(A b) const { f(); } std::vector<int> a;", 1)]:
+            with self.subTest(body):
+                self.assertEqual(self.counts(f"struct A {{ {body} }};"), {"A": count})
+
+    def test_other_declarations(self):
+        for body in ["void f(int a, int b = 1);", "virtual ~A() = default;", "A& operator=(const A&) = delete;", "static constexpr int kA = 1;",
+                     "using B = int;", "friend class B;", "struct B;", "enum class E : int { X, Y };", "static_assert(kA);", "// int a;\n",
+                     "template <class T, class U = int> void f(T a) { int b; }", "auto f() -> std::pair<int, int> { return {}; }"]:
+            with self.subTest(body):
+                self.assertEqual(self.counts(f"struct A {{ {body} }};"), {"A": 0})
+
+    def test_nested_classes_are_counted_separately(self):
+        text = """namespace a::b { template <class T> class [[nodiscard]] A final : public B<T>, C {
+                    struct D { int a, b; }; struct E { int a; } e; };
+                  struct A::F { int a; }; }"""
+        self.assertEqual(self.counts(text), {"A": 1, "A::D": 2, "A::E": 1, "A::F": 1})
+
+    def found(self, count, entry="", path="net/a.h", name="A"):
+        tree = Tree({path: f"class {name} {{\n" + "  int a;\n" * count + "};\n", limits.RATCHET: entry})
+        return [f.message.split(":")[0] for f in limits.check(tree)]
+
+    def test_limit(self):
+        self.assertEqual(self.found(40), [])
+        self.assertEqual(self.found(41), ["class A has 41 data members, 40 are allowed"])
+        self.assertEqual(self.found(41, path="tests/a.h"), [])
+
+    def test_ratchet(self):
+        entry = "net/a.h class A 45"
+        self.assertEqual(self.found(45, entry), [])
+        self.assertEqual(self.found(46, entry), ["class A grew to 46 data members, the ratchet is at 45"])
+        self.assertEqual(self.found(44, entry), ["class A shrank to 44 data members"])
+        self.assertEqual(self.found(40, entry), ["net/a.h class A is within the limit"])
+
+    def test_lower_limits(self):
+        for (path, name), limit in limits.LOWER_MEMBER_LIMITS.items():
+            self.assertEqual(self.found(limit, path=path, name=name), [])
+            self.assertEqual(self.found(limit + 1, path=path, name=name), [f"class {name} has {limit + 1} data members, {limit} are allowed"])
 
 
 class Functions(unittest.TestCase):
