@@ -170,6 +170,20 @@ bool same_instance(const MeshEndpoint& a, const MeshEndpoint& b) {
   return a.instance_id == b.instance_id && a.node_id == b.node_id;
 }
 
+// The own zone's share of the calls, with Envoy's overprovisioning factor of 1.4.
+std::uint32_t own_zone_ppm(std::size_t available, std::size_t registered, std::size_t available_elsewhere) {
+  if (available == 0 || available_elsewhere == 0) return available_elsewhere == 0 ? kPpm : 0;
+  return static_cast<std::uint32_t>(std::min<std::size_t>(kPpm, available * kPpm / registered * 7 / 5));
+}
+
+bool sticks_to_own_zone(std::uint64_t sticky, std::uint32_t own_ppm) { return own_ppm == kPpm || xxh3_64({}, sticky) % kPpm < own_ppm; }
+
+// The instance with the lowest rank gets the request.
+double sticky_rank(std::uint64_t sticky, const InstanceState& state, std::uint32_t weight) {
+  const double drawn = (static_cast<double>(xxh3_64({}, sticky ^ state.name_hash)) + 1) / 0x1p64;
+  return -std::log(drawn) / weight;
+}
+
 }  // namespace
 
 void Candidates::take(EndpointList list, MonoTime now) {
@@ -232,11 +246,7 @@ void Candidates::regroup() {
     for (const Member& member : zone->members)
       states_[member.at]->weight = static_cast<double>((*list_)[member.at].weight) * static_cast<double>(zone->members.size()) /
                                    static_cast<double>(zone->weights());
-  // Envoy's overprovisioning factor of 1.4.
-  if (own_.members.empty() || others_.members.empty())
-    own_ppm_ = others_.members.empty() ? kPpm : 0;
-  else
-    own_ppm_ = static_cast<std::uint32_t>(std::min<std::size_t>(kPpm, own_.members.size() * kPpm / in_own_zone * 7 / 5));
+  own_ppm_ = own_zone_ppm(own_.members.size(), in_own_zone, others_.members.size());
 }
 
 void Candidates::add_member(Zone& zone, std::uint32_t at) {
@@ -253,16 +263,36 @@ Candidate Candidates::give(std::uint32_t at, MonoTime now) {
   return {std::shared_ptr<const MeshEndpoint>(list_, &(*list_)[at]), states_[at]->id, InstanceUse(states_[at])};
 }
 
-// Sent elsewhere only while its instance is ejected: that one is tried by others.
+// Where the request would go if no instance were ejected.
+std::size_t Candidates::home_of(std::uint64_t sticky) const {
+  std::size_t in_own_zone = 0;
+  std::size_t usable_in_own_zone = 0;
+  for (const MeshEndpoint& endpoint : *list_) {
+    in_own_zone += endpoint.own_zone ? 1 : 0;
+    usable_in_own_zone += endpoint.own_zone && endpoint.usable() ? 1 : 0;
+  }
+  const bool own = sticks_to_own_zone(sticky, own_zone_ppm(usable_in_own_zone, in_own_zone, usable_ - usable_in_own_zone));
+  std::size_t best = kNone;
+  double best_rank = 0;
+  for (std::size_t at = 0; at < states_.size(); ++at) {
+    if (!states_[at]->usable || (*list_)[at].own_zone != own) continue;
+    const double rank = sticky_rank(sticky, *states_[at], (*list_)[at].weight);
+    if (best != kNone && best_rank <= rank) continue;
+    best = at;
+    best_rank = rank;
+  }
+  return best;
+}
+
+// Sent elsewhere only while its instance is ejected.
 std::size_t Candidates::stickiest(std::span<const std::uint32_t> tried, std::uint64_t sticky) const {
-  const bool own = own_ppm_ == kPpm || xxh3_64({}, sticky) % kPpm < own_ppm_;
+  const bool own = sticks_to_own_zone(sticky, own_ppm_);
   std::size_t best = kNone;
   double best_rank = 0;
   for (const Member& member : (own ? own_ : others_).members) {
     const InstanceState& state = *states_[member.at];
     if (std::find(tried.begin(), tried.end(), state.id) != tried.end()) continue;
-    const double drawn = (static_cast<double>(xxh3_64({}, sticky ^ state.name_hash)) + 1) / 0x1p64;
-    const double rank = -std::log(drawn) / (*list_)[member.at].weight;
+    const double rank = sticky_rank(sticky, state, (*list_)[member.at].weight);
     if (best != kNone && best_rank <= rank) continue;
     best = member.at;
     best_rank = rank;
@@ -272,7 +302,7 @@ std::size_t Candidates::stickiest(std::span<const std::uint32_t> tried, std::uin
 
 Candidate Candidates::choose(std::span<const std::uint32_t> tried, MonoTime now, Rng& rng, std::optional<std::uint64_t> sticky) {
   if (tried.empty() && now >= next_try_)
-    if (const std::size_t due = due_for_a_try(now); due != kNone) return give(static_cast<std::uint32_t>(due), now);
+    if (const std::size_t due = due_for_a_try(now, sticky); due != kNone) return give(static_cast<std::uint32_t>(due), now);
   if (const std::size_t at = sticky ? stickiest(tried, *sticky) : kNone; at != kNone) return give(static_cast<std::uint32_t>(at), now);
   const bool own = own_ppm_ == kPpm || (own_ppm_ != 0 && rng.chance_ppm(own_ppm_));
   const Zone& zone = own ? own_ : others_;
@@ -306,10 +336,11 @@ Candidate Candidates::choose_pinned(model::InstanceHash instance, std::span<cons
 }
 
 // One connection tries it; unless that tells how it went, the next one follows after the same time.
-std::size_t Candidates::due_for_a_try(MonoTime now) {
+std::size_t Candidates::due_for_a_try(MonoTime now, std::optional<std::uint64_t> sticky) {
+  const std::size_t home = sticky ? home_of(*sticky) : kNone;
   for (std::size_t at = 0; at < states_.size(); ++at) {
     InstanceState& state = *states_[at];
-    if (!state.usable || now < state.try_at) continue;
+    if (!state.usable || now < state.try_at || (sticky && at != home)) continue;
     state.try_at = now + options_.ejection_time;
     state.trying = true;
     state.tried_at = now;

@@ -17,7 +17,7 @@
 // - Instances of the own zone come first. Those of others take over what the own zone lacks: it has all connections while
 //   at least 5 in 7 of its instances can be had, as with Envoy's priorities (overprovisioning factor 1.4).
 // - Where requests stick to an instance, the highest random weight decides (Thaler and Ravishankar, IEEE/ACM ToN 6(1), 1998), at the
-//   cost of a look at each; zones, ejections and weights count as above.
+//   cost of a look at each; zones, ejections and weights count as above. Such a request is a trial only for its own instance.
 // - After a failure the least loaded instance that was not tried yet follows; ejected ones come last.
 //
 // Glossary: usable = healthy, with a weight; member = usable and not ejected. Cost of a choice: no allocation, no look at
@@ -137,10 +137,11 @@ class Candidates {
   void regroup();
   void add_member(Zone& zone, std::uint32_t at);
   [[nodiscard]] Candidate give(std::uint32_t at, MonoTime now);
-  [[nodiscard]] std::size_t due_for_a_try(MonoTime now);
+  [[nodiscard]] std::size_t due_for_a_try(MonoTime now, std::optional<std::uint64_t> sticky);
   [[nodiscard]] std::uint32_t better_of_two(const Zone& zone, MonoTime now, Rng& rng);
   [[nodiscard]] bool yields_turn(const InstanceState& own, InstanceState& other, MonoTime now, Rng& rng) const;
   bool responded(const InstanceUse& use, Duration took, Duration travel, MonoTime now);
+  [[nodiscard]] std::size_t home_of(std::uint64_t sticky) const;
   [[nodiscard]] std::size_t stickiest(std::span<const std::uint32_t> tried, std::uint64_t sticky) const;
   [[nodiscard]] std::size_t next_untried(std::span<const std::uint32_t> tried, MonoTime now) const;
   [[nodiscard]] bool may_eject() const;

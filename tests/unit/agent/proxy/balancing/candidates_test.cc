@@ -543,4 +543,29 @@ TEST_CASE("what sticks to an instance stays there while it can, and spreads by w
     if (all[n] != "b") EXPECT_EQ(without_b[n], all[n]);
 }
 
+TEST_CASE("a sticky request is a trial only for its own instance") {
+  std::vector<MeshEndpoint> endpoints{endpoint("a"), endpoint("b"), endpoint("c")};
+  SUBCASE("in one zone") {}
+  SUBCASE("if that is the only instance in the caller's zone") { endpoints[1].own_zone = endpoints[2].own_zone = false; }
+  MonoTime now{hours(1)};
+  Rng rng(1);
+  Candidates candidates{CandidateOptions()};
+  candidates.take(list(endpoints), now);
+  const auto choose = [&](std::uint64_t user) { return candidates.choose({}, now, rng, user); };
+  std::map<std::uint64_t, std::string> homes;
+  for (std::uint64_t user = 0; user < 100; ++user) homes[user] = choose(user).endpoint->instance_id;
+  const std::string failing = homes[0];
+  REQUIRE(candidates.failed(choose(0).use, {}, now));
+  EXPECT(choose(0).endpoint->instance_id != failing);
+
+  now += CandidateOptions().ejection_time;
+  for (const auto& [user, home] : homes)
+    if (home != failing) EXPECT_EQ(choose(user).endpoint->instance_id, home);
+  const Candidate trial = choose(0);
+  EXPECT_EQ(trial.endpoint->instance_id, failing);
+  EXPECT(choose(0).endpoint->instance_id != failing);  // one trial at a time
+  EXPECT(candidates.answered(trial.use, {}, now));
+  for (const auto& [user, home] : homes) EXPECT_EQ(choose(user).endpoint->instance_id, home);
+}
+
 }  // namespace mesh::proxy::candidates_test
