@@ -30,7 +30,7 @@ void ConnectionTable::close_all() {
 
 Connection& ConnectionTable::add(std::unique_ptr<Connection> connection) {
   Connection& added = *connection;
-  connections_.emplace(&added, std::move(connection));
+  connections_.emplace(&added, Entry{std::move(connection), added_++});
   if (added.from_elsewhere()) ++from_elsewhere_;
   added.start();
   return added;
@@ -39,16 +39,21 @@ Connection& ConnectionTable::add(std::unique_ptr<Connection> connection) {
 void ConnectionTable::remove(Connection& connection) {
   const auto found = connections_.find(&connection);
   CHECK(found != connections_.end());
-  worker_.loop().destroy_later(std::move(found->second));
+  worker_.loop().destroy_later(std::move(found->second.connection));
   connections_.erase(found);
   if (connection.from_elsewhere()) --from_elsewhere_;
   check_drained();
 }
 
+// Oldest first. The table's own order depends on addresses, which differ each time a simulation runs.
 std::vector<Connection*> ConnectionTable::all() const {
+  std::vector<std::pair<std::uint64_t, Connection*>> numbered;
+  numbered.reserve(connections_.size());
+  for (const auto& [connection, entry] : connections_) numbered.emplace_back(entry.number, connection);
+  std::ranges::sort(numbered);
   std::vector<Connection*> open;
-  open.reserve(connections_.size());
-  for (const auto& [connection, owner] : connections_) open.push_back(connection);
+  open.reserve(numbered.size());
+  for (const auto& [number, connection] : numbered) open.push_back(connection);
   return open;
 }
 

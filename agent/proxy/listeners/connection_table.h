@@ -69,7 +69,12 @@ class ConnectionTable {
   Refusals refusals_{worker_.loop(), std::min(kRefusalsWaitingMax, worker_.limits().connections_max / 16)};
   Places pending_;
   UdpContext udp_{worker_};
-  std::unordered_map<Connection*, std::unique_ptr<Connection>> connections_;
+  struct Entry {
+    std::unique_ptr<Connection> connection;
+    std::uint64_t number;  // in the order of add()
+  };
+  std::unordered_map<Connection*, Entry> connections_;
+  std::uint64_t added_ = 0;
   std::size_t from_elsewhere_ = 0;  // of connections_
   Scope scope_ = Scope::All;
   net::Timer drain_timer_{worker_.loop(), [this] { on_drain_timeout(); }};
