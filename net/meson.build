@@ -28,7 +28,7 @@ if host_machine.cpu_family() == 'x86_64'
 endif
 
 crypto_sources = files('crypto/crypto.cc', 'crypto/digest.cc', 'crypto/gcm.cc', 'crypto/gcm_ipsec_mb.cc', 'crypto/gcm_nettle.cc', 'crypto/key_set.cc', 'crypto/mbedtls.cc', 'crypto/p256.cc', 'crypto/passphrase_key.cc', 'crypto/signature.cc',
-  'tls/alert.cc', 'tls/certificate.cc', 'tls/client_hello.cc', 'tls/handshake.cc', 'tls/handshake_pool.cc', 'tls/handshake_schedule.cc', 'tls/identity.cc', 'tls/key_export.cc', 'crypto/es256.cc', 'tls/record.cc', 'tls/session.cc',
+  'tls/alert.cc', 'tls/certificate.cc', 'tls/client_hello.cc', 'tls/handshake_schedule.cc', 'tls/identity.cc', 'tls/key_export.cc', 'crypto/es256.cc', 'tls/record.cc', 'tls/session.cc',
   'crypto/chacha20.cc', 'crypto/file_formats.cc', 'crypto/pem.cc', 'crypto/psa_driver.cc', 'crypto/rsa_sign.cc',
   'tls/algorithms.cc', 'tls/key_schedule.cc', 'tls/name_constraints.cc', 'tls/version.cc',
   'tls/acme.cc', 'tls/dial.cc', 'tls/signer.cc', 'tls/given_authority.cc', 'tls/system_roots.cc', 'tls/tickets.cc', 'tls/tls_objects.cc', 'tls/tls_stream.cc')
@@ -38,6 +38,8 @@ net_kwargs = {'include_directories': root, 'implicit_include_directories': false
   'cpp_pch': pch, 'cpp_args': net_args + profile_args, 'dependencies': net_dependencies + [shared_pch]}
 # A separate unit, because the simulator links its own loop instead.
 net_loop_lib = static_library('net_loop', 'loop/loop.cc', 'loop/timer_uv.cc', 'loop/tsan_close.cc', kwargs: net_kwargs)
+# Likewise, because the proxy's simulation links its own handshake.
+net_handshake_lib = static_library('net_handshake', 'tls/handshake.cc', 'tls/handshake_pool.cc', kwargs: net_kwargs)
 net_crypto_lib = static_library('net_crypto', crypto_sources,
   kwargs: net_kwargs + {'dependencies': net_dependencies + [mbedtls], 'override_options': always_optimized, 'cpp_pch': base_pch})
 net_lib = static_library('net',
@@ -63,5 +65,5 @@ net_protocols_lib = static_library('net_protocols',
   'http2/callbacks.cc', 'http2/flow_control.cc', 'http2/heartbeats.cc', 'http2/idle_state.cc', 'http2/input_windows.cc', 'http2/keepalive.cc',
   'http2/liveness.cc', 'http2/output.cc', 'http2/receive_window.cc', 'http2/response_check.cc', 'http2/sent_probes.cc', 'http2/session.cc',
   kwargs: net_kwargs)
-net = declare_dependency(link_with: [net_lib, net_http_adapters_lib, net_http_lib, net_protocols_lib, net_crypto_lib, net_loop_lib],
+net = declare_dependency(link_with: [net_lib, net_http_adapters_lib, net_http_lib, net_protocols_lib, net_crypto_lib, net_handshake_lib, net_loop_lib],
   include_directories: root, dependencies: [base, libuv])

@@ -58,3 +58,5 @@ sim_calls_lib = static_library('sim_calls',
 sim_calls = declare_dependency(link_with: sim_calls_lib, include_directories: root, dependencies: [sim_parts, agent_proxy, rate_shares])
 executable('calls', 'calls/main.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [sim_calls])
+
+subdir('proxy')

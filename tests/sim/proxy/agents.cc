@@ -1,0 +1,147 @@
+#include "tests/sim/proxy/agents.h"
+
+#include <algorithm>
+
+#include "agent/proxy/usage/api_meter.h"
+#include "agent/proxy/worker.h"
+#include "net/tls/handshake.h"
+#include "tests/sim/proxy/snapshots.h"
+
+namespace mesh::proxy_sim {
+namespace {
+
+struct ClientProof final : proxy::CallerProof {
+  [[nodiscard]] proxy::CallerFacts ask(const net::Stream&, const net::Endpoint&) const override {
+    return {.uid = kClientUid};
+  }
+  [[nodiscard]] proxy::Below is_below(std::uint64_t, const std::string&) const override {
+    return proxy::Below::No;
+  }
+};
+
+bool is_taken(proxy::Breaker& breaker, proxy::BreakerKind kind) {
+  if (!breaker.take(kind, 1)) return true;
+  breaker.leave(kind);
+  return false;
+}
+
+}  // namespace
+
+struct Agents::Host {
+  Host(net::Loop& loop, net::HandshakePool& pool, std::uint64_t seed)
+      : budgets(proxy::ProxyLimits(), 1, seed),
+        worker(loop, {proxy::ProxyLimits(), seed}, {.primary = true, .reserved_paths = {}}, pool, proof,
+               budgets, metrics) {}
+
+  ClientProof proof;
+  MetricRegistry registry;
+  proxy::ProxyMetrics metrics{registry};
+  proxy::SharedBudgets budgets;
+  proxy::Worker worker;
+  proxy::ProxySnapshot snapshot;
+  bool draining = false;
+};
+
+// The loop runs or destroys what the workers have left to it, before their budgets go.
+struct Agents::Parts {
+  net::HandshakePool pool;
+  net::Loop loop{"simulation"};
+  std::vector<std::unique_ptr<Host>> hosts;
+  std::size_t drained = 0;
+  bool stopped = false;
+};
+
+Agents::Agents(const World& world) : world_(world), parts_(std::make_unique<Parts>()) {
+  const Scenario& scenario = world.scenario;
+  if (scenario.batches_sends) CHECK(parts_->loop.batch_sends().ok());
+  for (std::size_t number = 0; number < scenario.hosts; ++number) {
+    Host& host = *parts_->hosts.emplace_back(
+        std::make_unique<Host>(parts_->loop, parts_->pool, world.network.rng.next()));
+    if (scenario.settings.collects_bodies)
+      host.budgets.api_meter = std::make_shared<proxy::ApiMeter>(host.registry);
+    const SocketAddress outbound{kLoopback, static_cast<std::uint16_t>(kOutboundPort + number)};
+    CHECK(host.worker.listeners().listen(to_address(outbound), to_address(mesh_address(number))).ok());
+    host.snapshot = make_snapshot(scenario, number);
+  }
+  publish();
+}
+
+Agents::~Agents() = default;
+
+void Agents::run(Duration at_most) {
+  parts_->stopped = false;
+  parts_->loop.run_until([this] { return parts_->stopped; }, at_most);
+}
+
+void Agents::stop() {
+  parts_->loop.post([this] { parts_->stopped = true; });
+}
+
+void Agents::publish() {
+  for (std::size_t number = 0; number < parts_->hosts.size(); ++number) {
+    Host& host = *parts_->hosts[number];
+    update_snapshot(host.snapshot, world_.scenario, number, world_.clock.now());
+    parts_->loop.post([&host, next = std::make_shared<const proxy::ProxySnapshot>(host.snapshot)] {
+      host.worker.take(next);
+    });
+  }
+}
+
+void Agents::drain(std::size_t number, Time deadline) {
+  Host& host = *parts_->hosts[number];
+  if (std::exchange(host.draining, true)) return;
+  parts_->loop.post([this, &host, deadline] {
+    host.worker.stop_accepting();
+    host.worker.connections().drain(proxy::ConnectionTable::Scope::All,
+                                    parts_->loop.now() + (deadline - world_.clock.now()),
+                                    [this] { ++parts_->drained; });
+  });
+}
+
+bool Agents::drain_all(Duration at_most) {
+  for (std::size_t number = 0; number < parts_->hosts.size(); ++number)
+    drain(number, world_.clock.now() + 2 * at_most);
+  return parts_->loop.run_until([this] { return parts_->drained == parts_->hosts.size(); }, at_most);
+}
+
+std::vector<std::string> Agents::resources_in_use(bool connections) const {
+  using proxy::BreakerKind;
+  std::vector<std::string> used;
+  for (std::size_t number = 0; number < parts_->hosts.size(); ++number) {
+    Host& host = *parts_->hosts[number];
+    proxy::SharedBudgets& budgets = host.budgets;
+    const auto note = [&](bool in_use, std::string_view what) {
+      if (in_use) used.push_back(fmt::format("{} on host {}", what, number));
+    };
+    const proxy::Party party{"web", "api"};
+    const auto breaker = budgets.breakers.of(party.name());
+    note(is_taken(*breaker, BreakerKind::Requests), "a request of the circuit breaker");
+    note(is_taken(*breaker, BreakerKind::PendingRequests), "a pending request of the circuit breaker");
+    note(is_taken(*breaker, BreakerKind::Connections), "a connection of the circuit breaker");
+    for (std::size_t instance = 0; instance < world_.scenario.instances.size(); ++instance)
+      note(is_taken(*budgets.inbound.of(instance_id(instance)), BreakerKind::Connections), "an inbound slot");
+    note(!host.worker.context().collected_bodies().has_room("", proxy::kCollectedBytesMax - 1),
+         "collected bodies");
+    note(budgets.queue->total() != 0, "queued bytes");
+    note(budgets.queue->windows.used != 0, "HTTP/2 windows");
+    model::OpenCalls calls;
+    for (const proxy::Connection* connection : host.worker.connections().all())
+      connection->add_open_calls(calls);
+    note(!calls.by_instance.empty(), "a running call");
+    if (!connections) continue;
+    note(host.metrics.open_now != 0, "a connection");
+    note(!budgets.connections.take(party, 1).ok(), "the connection budget");
+  }
+  return used;
+}
+
+std::size_t Agents::metric(const std::string& name, std::string_view label) const {
+  double sum = 0;
+  parts_->hosts.front()->registry.each_of(name, [&](const MetricSample& sample) {
+    const auto has_label = [label](const auto& pair) { return pair.second == label; };
+    if (label.empty() || std::ranges::any_of(sample.labels, has_label)) sum += sample.value;
+  });
+  return static_cast<std::size_t>(sum);
+}
+
+}  // namespace mesh::proxy_sim

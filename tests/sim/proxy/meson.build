@@ -1,0 +1,15 @@
+# handshake.cc and system_calls.cc replace definitions in libraries, so they belong to the program.
+proxy_sim = executable('proxy_sim',
+  'agents.cc', 'application.cc', 'body.cc', 'check_attempts.cc', 'check_failures.cc', 'check_timing.cc', 'checker.cc',
+  'client.cc', 'evidence.cc', 'generator.cc', 'handshake.cc', 'http1_wire.cc', 'http2_wire.cc', 'invariant.cc', 'kernel.cc',
+  'main.cc', 'network.cc', 'run.cc', 'scenario.cc', 'snapshots.cc', 'system_calls.cc', 'wire.cc', '../outcome.cc',
+  include_directories: root, implicit_include_directories: false, cpp_pch: pch,
+  dependencies: [agent_proxy, nghttp2, liburing, dependency('dl'), shared_pch])
+
+# A seed takes about 6 ms unoptimized.
+known = ['--stop-at-failure', '--ignore', 'refusal']
+test('sim_proxy', proxy_sim, args: known + ['--seeds', '4000'], suite: 'sim', timeout: 300)
+test('sim_proxy_is_deterministic', proxy_sim, args: known + ['--first', '100001', '--seeds', '200', '--twice'],
+  suite: 'sim', timeout: 300)
+test('sim_proxy_more_seeds', proxy_sim, args: known + ['--first', '10001', '--seeds', '30000'],
+  suite: ['sim', 'full'], timeout: 900)
