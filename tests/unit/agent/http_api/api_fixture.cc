@@ -267,6 +267,7 @@ void ApiFixture::serve_sessions() {
 }
 
 void ApiFixture::serve_status() {
+  serve<model::ProblemsRequest>(model::kProblemsPath, [this](const model::ProblemsRequest&) { return Result<Bytes>(encode(problems)); });
   for (const std::string_view path : {model::kStatusPath, model::kLeaderStatusPath}) {
     serve<model::StatusRequest>(path, [](const model::StatusRequest&) {
       model::StatusResponse response;

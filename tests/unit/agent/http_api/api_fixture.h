@@ -12,6 +12,7 @@
 #include "base/os/file.h"
 #include "model/catalog/catalog.h"
 #include "model/catalog/tables.h"
+#include "model/problems/problem.h"
 #include "net/http/client.h"
 #include "net/http/server.h"
 #include "net/loop/loop.h"
@@ -88,6 +89,7 @@ class ApiFixture {
   std::vector<model::KeyringRequest> keyring;
   std::vector<model::CaRequest> ca;
   model::CaResponse roots;
+  model::ProblemList problems{.hash = "1"};
   std::vector<std::string> outdated_hosts;
   MembersPtr members;
   std::vector<gossip::UserEvent> user_events;  // fired ones are added

@@ -70,6 +70,41 @@ TEST_CASE("a request passes as soon as another program lets it, with what that o
   EXPECT_EQ(site.count("allowed"), 1);
 }
 
+TEST_CASE("a hedged attempt does not reach a local instance that has an authorizer") {
+  for (const bool has_authorizer : {false, true}) {
+    AuthorizedSite site;
+    Host& host = site.two.a;
+    net::HttpServer local;
+    const net::HttpProgram program(site.two.loop, local);
+    site.server.handle = [](net::HttpRecord&) {};
+    run_http(host, "db-2", program.where());
+    LocalInstances instances = *host.next.instances;
+    instances.at("db-2").has_authorizer = has_authorizer;
+    host.next.instances = std::make_shared<const LocalInstances>(std::move(instances));
+    host.next.authorizers = site.two.b.next.authorizers;
+    host.allow_all();
+    MeshEndpoint second = host.endpoint("db-2");
+    second.own_zone = false;  // so the first attempt goes to db-1
+    host.endpoints_of("db", {site.two.b.endpoint("db-1"), second});
+    speak_http(host, "db");
+    model::ServiceHttp http;
+    http.hedge.after = milliseconds(1);
+    site.HttpSite::declare(std::move(http));
+    const auto one = site.ask(net::http_request("GET", "/"));
+    if (has_authorizer) {
+      // The hedge's timer fires before this wait ends.
+      REQUIRE(site.two.until([&] { return !site.server.requests.empty(); }));
+      site.two.loop.run_until([] { return false; }, milliseconds(20));
+      reply(*site.server.requests[0], 200);
+    }
+    REQUIRE(site.two.until([&] { return one->over(); }));
+    EXPECT_EQ(one->answer.status, 200);
+    EXPECT_EQ(local.requests.size(), has_authorizer ? 0u : 1u);
+    EXPECT_EQ(host.metric("meshd_proxy_http_hedged_total", {"answered=\"second\""}), has_authorizer ? 0 : 1);
+    if (has_authorizer) EXPECT_EQ(site.decides.requests.size(), 1u);  // for db-1
+  }
+}
+
 TEST_CASE("whom it does not let pass gets its answer, and the program hears nothing") {
   AuthorizedSite site;
   site.decides.handle = [](net::HttpRecord& one) { reply(one, 302, {{"Location", "/login"}, {"X-Other", "1"}, {"Content-Type", "text/html"}}, "<p>log in"); };
