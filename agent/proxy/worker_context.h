@@ -82,6 +82,7 @@ class WorkerContext : public TransportContext {
   [[nodiscard]] const CgroupNow& cgroups() const { return cgroups_; }
   [[nodiscard]] Rng& rng() { return rng_; }
   [[nodiscard]] ByteQuota& collected_bodies() { return collected_bodies_; }
+  [[nodiscard]] ByteQuota& retained_bodies() { return retained_bodies_; }
   [[nodiscard]] Compressor& compressor() { return compressor_; }
   [[nodiscard]] Mirrors& mirrors() { return mirrors_; }
   [[nodiscard]] RecentFailures& failures() { return budgets_.failures; }
@@ -138,6 +139,7 @@ class WorkerContext : public TransportContext {
                              limits().silence_timeout};
   ServiceLoader loader_{snapshot()};
   ByteQuota collected_bodies_{limits().collected_bytes_max};
+  ByteQuota retained_bodies_{limits().collected_bytes_max / 2};
   Compressor compressor_;
   PartyShares shares_{budgets_.queue};
   IngressBudgets ingress_{loop(),

@@ -472,10 +472,10 @@ void HttpClientPool::Core::serve_waiting() {
     waiting.pop_front();
     if (one->observer == nullptr) continue;
     start(*one, *free);
-    if (!one->early.empty()) one->real->send(std::exchange(one->early, {}));
+    const bool has_room = one->early.empty() || one->real->send(std::exchange(one->early, {}));  // or else the stream reports it
     if (one->ended && !one->ends) one->real->end(std::move(one->trailers));
     one->observer->on_connection();  // may give it up, or the pool
-    if (one->full && !one->ended && one->observer != nullptr) one->observer->on_writable();
+    if (one->full && has_room && !one->ended && one->observer != nullptr) one->observer->on_writable();
   }
 }
 

@@ -33,7 +33,9 @@ class HeldPings {
   [[nodiscard]] Action hold(const PingPayload& payload, bool has_streams, MonoTime now) {
     pings_.push_back(payload);
     if (!has_streams || pings_.size() > kHeldMax || is_recent(now)) return Action::Acknowledge;
-    return pings_.size() == 1 && try_probe(now) ? Action::Probe : Action::Wait;
+    if (pings_.size() > 1) return Action::Wait;
+    last_output_ = now;
+    return Action::Probe;
   }
   [[nodiscard]] bool empty() const { return pings_.empty(); }
   [[nodiscard]] std::span<const PingPayload> pings() const { return pings_; }

@@ -25,6 +25,7 @@ CORES = [
     "agent/dns/answer*", "agent/dns/locate*", "agent/dns/message*", "agent/dns/name*", "agent/dns/resolve*",
     "agent/dns/reply_cache*", "agent/dns/writer*", "agent/dns/*zone*",
     "agent/proxy/limits/retry*", "agent/proxy/limits/breaker*", "agent/proxy/http/local_response*",
+    "agent/proxy/balancing/retry_policy*", "agent/proxy/http/call/call_record*", "agent/proxy/http/call/call_timeouts*",
     "agent/proxy/http/request.*", "agent/proxy/http/request_terms*",
     "agent/proxy/auth/admission*", "agent/proxy/balancing/selector*", "agent/proxy/balancing/attempts*",
     "agent/proxy/balancing/outliers*", "agent/proxy/balancing/sticky*", "agent/proxy/telemetry/flow_tally*",

@@ -15,7 +15,7 @@ FILE_LINES_MAX = 800
 FUNCTION_LINES_MAX = 70
 FOLDER_SOURCES_MAX = 45
 CLASS_MEMBERS_MAX = 40
-LOWER_MEMBER_LIMITS = {("agent/proxy/http/http_call.h", "HttpCall"): 30}
+LOWER_MEMBER_LIMITS = {("agent/proxy/http/call/http_call.h", "HttpCall"): 30}
 RATCHET = "tests/lint/ratchet.txt"
 
 

@@ -2,6 +2,19 @@
 #include "agent/proxy/worker_context.h"
 
 namespace mesh::proxy {
+namespace {
+
+// Shows a filter what earlier attempts have sent.
+Verdict replay_to(StreamFilter& filter, RequestBody& body) {
+  if (!body.replayed().empty())
+    if (Verdict verdict = filter.on_request_body(body.replayed())) return verdict;
+  if (!body.has_ended()) return std::nullopt;
+  filter.change_request_trailers(body.trailers());
+  filter.on_request_end(body.trailers());
+  return std::nullopt;
+}
+
+}  // namespace
 
 Step DestinationStage::operator()(StageContext& context) {
   context.instance = context.call.local_instance();
@@ -55,7 +68,8 @@ Step DestinationStage::await_filters(StageContext& context, std::size_t next) {
   for (; next < chain.size(); ++next)
     if (context.call.filter_waits(context, next)) return Step::Pause;
   for (std::size_t index = attached_->accepted; index < chain.size(); ++index)
-    if (Verdict verdict = context.call.replay_to(*chain[index])) return context.respond(std::move(*verdict));
+    if (Verdict verdict = replay_to(*chain[index], context.call.body()))
+      return context.respond(std::move(*verdict));
   attached_->accepted = chain.size();
   attached_->passed.set(attached_->position);
   return Step::Continue;

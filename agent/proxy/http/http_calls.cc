@@ -2,6 +2,7 @@
 
 #include "agent/proxy/balancing/frontends.h"
 #include "agent/proxy/http/authorization.h"
+#include "agent/proxy/http/call/tally.h"
 #include "agent/proxy/limits/ingress_client.h"
 #include "agent/proxy/transport/proxy_header.h"
 #include "agent/proxy/usage/api_meter.h"
@@ -263,6 +264,12 @@ void HttpCalls::received(std::size_t bytes) {
   totals_.received += bytes;
 }
 
+void HttpCalls::count_retry(bool granted) { worker_.metrics().families().http_retries.with({from_.destination.text(), granted ? "yes" : "no"}).add(); }
+
+void HttpCalls::tally_stuck() const {
+  for (const auto& call : calls_) tally_if_stuck(*this, *call);
+}
+
 void HttpCalls::record(const HttpCall& call, const EndReport& report) {
   const Duration took = call.took();
   count(call, report, took);
@@ -272,9 +279,9 @@ void HttpCalls::record(const HttpCall& call, const EndReport& report) {
 void HttpCalls::count(const HttpCall& call, const EndReport& report, Duration took) {
   const bool given_up = call.status() == 0 && report.reason == ReasonCode::ResetBySource;
   metrics_->count_status(given_up ? kGivenUpStatus : call.status());
-  const model::CallResult result = model::classify_call(call.end(report.reason, took));
+  const model::CallResult result = model::classify_call(call_end(*this, call, report.reason, took));
   metrics_->count_call(result);
-  if (at_gateway_) worker_.metrics().gateway_request(from_.source.text(), call.backend(result).text(), {result, took, call.sent(), call.received()});
+  if (at_gateway_) worker_.metrics().gateway_request(from_.source.text(), gateway_backend(*this, call, result).text(), {result, took, call.sent(), call.received()});
   if (const auto& api = call.request().api) worker_.api_meter().record(*api, {call.status(), report.reason, took});
   if (!call.trace()) metrics_->seconds.observe(took);
 }
@@ -287,10 +294,10 @@ void HttpCalls::publish_completed() {
 }
 
 void HttpCalls::publish(const HttpCall& call, const EndReport& report, Duration took) {
-  const model::CallEnd end = call.end(report.reason, took);
+  const model::CallEnd end = call_end(*this, call, report.reason, took);
   const model::CallResult result = model::classify_call(end);
-  const auto backend = at_gateway_ ? std::optional(call.backend(result)) : std::nullopt;
-  if (worker_.call_tally().enabled()) call.tally(end, result, backend ? &*backend : nullptr);
+  const auto backend = at_gateway_ ? std::optional(gateway_backend(*this, call, result)) : std::nullopt;
+  if (worker_.call_tally().enabled()) tally_call(*this, call, end, result, backend ? &*backend : nullptr);
   log(call, report, took);
   const auto& tracing = worker_.snapshot()->tracing;
   const bool traced = call.trace() && tracing &&
@@ -300,7 +307,7 @@ void HttpCalls::publish(const HttpCall& call, const EndReport& report, Duration 
   if (!worker_.taps().any()) return;
   Taps::Ended ended{from_.direction, from_.source.text(), (backend ? *backend : from_.destination).text(), report, took};
   if (at_gateway_) ended.listener = from_.destination.text();
-  const Taps::Request request{call.request().head, call.request().shown_path(), call.status(), call.tries(), call.current().endpoint, call.sent(), call.received(), call.answer_headers()};
+  const Taps::Request request{call.request().head, call.request().shown_path(), call.status(), call.tries(), call.current().endpoint, call.sent(), call.received(), call.record().response_headers()};
   worker_.taps().show(ended, request, worker_.snapshot()->tokens->token_headers);
 }
 
@@ -342,10 +349,10 @@ void HttpCalls::finished(const HttpCall& call, const EndReport& report) {
   const bool callers_own = report.reason == ReasonCode::MessageTooLarge || (report.reason == ReasonCode::AnswerTimeout && call.terms().timeout_is_callers && call.has_expired());
   if (call.way() && !call.way()->canaries.empty() && !callers_own) {
     using enum CanaryTally::Instance;
-    worker_.canaries().count(*call.way(), call.instances().stands_in() ? Failover : call.instances().has_chosen() ? Intended : None, call.end(report.reason, call.took()));
+    worker_.canaries().count(*call.way(), call.instances().stands_in() ? Failover : call.instances().has_chosen() ? Intended : None, call_end(*this, call, report.reason, call.took()));
   }
-  const ReasonCode outcome = broke_off(report.reason) ? report.reason : call.refused().value_or(report.reason);
-  const bool client_limited = outcome == ReasonCode::RateLimited && call.end(report.reason, {}).client_limited;  // not a failure of the service
+  const ReasonCode outcome = broke_off(report.reason) ? report.reason : call.record().refusal().value_or(report.reason);
+  const bool client_limited = outcome == ReasonCode::RateLimited && call_end(*this, call, report.reason, {}).client_limited;  // not a failure of the service
   if (broke_off(outcome) && !is_mirror() && !client_limited)
     worker_.failures().record({from_.direction == Direction::Inbound, from_.source.text(), call.service().text(), outcome},
                               worker_.loop().now());

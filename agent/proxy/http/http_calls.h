@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "agent/proxy/auth/admission.h"
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "agent/proxy/telemetry/metrics.h"
 #include "base/local_ptr.h"
 #include "base/telemetry/metrics.h"
@@ -66,9 +66,7 @@ class HttpCalls final : net::HttpServerObserver {
   HttpCall& add(std::unique_ptr<net::HttpStream> client, net::HttpRequest&& head, bool ends);
   // One request by this way, without retries. timeout: of all of it. on_end may be called from inside.
   void ask_once(std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends, std::shared_ptr<const model::RouteWay> way, Duration timeout, bool has_session = false);
-  void tally_stuck() const {
-    for (const auto& call : calls_) call->tally_if_stuck();
-  }
+  void tally_stuck() const;
   // Policy or instances have changed.
   void recheck();
   // Lets go of the client and of every request. Nobody is called any more. why: for their spans.
@@ -85,6 +83,12 @@ class HttpCalls final : net::HttpServerObserver {
   [[nodiscard]] std::vector<HttpCall*> running() const;
   [[nodiscard]] Kept kept() const { return {totals_, breaker_}; }
   void go_on_from(const Kept& before) { std::tie(totals_, breaker_) = std::tie(before.totals, before.breaker); }
+  [[nodiscard]] WorkerContext& worker() const { return worker_; }
+  [[nodiscard]] const HttpOrigin& origin() const { return from_; }
+  [[nodiscard]] HttpHandles& metrics() const { return *metrics_; }
+  [[nodiscard]] bool at_gateway() const { return at_gateway_; }
+  // How long an answer took, for the limit that adapts itself.
+  void learn(Duration took, MonoTime now);
   [[nodiscard]] const std::string& port() const { return from_.port; }
   [[nodiscard]] const net::Endpoint& client() const { return from_.address; }
   [[nodiscard]] const std::string& client_text() const { return client_text_; }
@@ -102,7 +106,6 @@ class HttpCalls final : net::HttpServerObserver {
 
  private:
   friend class HttpCall;
-  friend class HttpHedge;
 
   // Requests that ended normally in this turn of the loop. They are published after their responses were sent.
   struct Completed : Recycled {
@@ -125,8 +128,7 @@ class HttpCalls final : net::HttpServerObserver {
   [[nodiscard]] bool overflows() const { return share_ != nullptr && share_->overflows(); }
   void sent(std::size_t bytes);
   void received(std::size_t bytes);
-  // How long an answer took, for the limit that adapts itself.
-  void learn(Duration took, MonoTime now);
+  void count_retry(bool granted);
   void switched(const HttpCall& call, net::HttpConnection client, net::HttpConnection server, InstanceUse use, BreakerPlace place);
   void finished(const HttpCall& call, const EndReport& report);
 

@@ -6,7 +6,7 @@
 #include <charconv>
 
 #include "agent/proxy/http/authorization.h"
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "net/http/grpc_web.h"
 #include "net/rpc/rpc_grpc.h"
 

@@ -51,6 +51,17 @@ RequestTerms terms_of(const net::HttpRequest& request, const model::ServiceHttp*
   return terms;
 }
 
+Idempotency idempotency_of(const net::HttpRequest& request) {
+  using enum net::HttpMethod;
+  if (request.method == Get || request.method == Head || request.method == Options) return Idempotency::Safe;
+  return net::is_idempotent(request.method) || request.headers.get("idempotency-key") ? Idempotency::Idempotent : Idempotency::None;
+}
+
+bool is_retried(const model::ServiceHttp* declared, const RequestTerms& terms, int status, int grpc_status) {
+  if (declared == nullptr || terms.retries == 0) return false;
+  return std::ranges::count(declared->retry_on, static_cast<std::uint32_t>(grpc_status != 0 ? grpc_status : status)) != 0;
+}
+
 void tell_time_left(net::HttpHeaders& headers, Duration left) {
   if (is_grpc(headers)) return headers.set(net::kGrpcTimeoutHeader, net::format_grpc_timeout(left));
   headers.set(net::kTimeoutHeader, std::to_string(std::max<std::int64_t>(std::chrono::ceil<milliseconds>(left).count(), 1)));

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "agent/proxy/balancing/retry_policy.h"
 #include "base/time.h"
 #include "model/service/service.h"
 #include "net/http1/message.h"
@@ -25,6 +26,11 @@ struct RequestTerms {
 
 // declared: by service and route; null: nothing. A header that cannot be read says nothing.
 [[nodiscard]] RequestTerms terms_of(const net::HttpRequest& request, const model::ServiceHttp* declared, model::Priority routed = model::Priority::Normal);
+
+// RFC 9110 section 9.2.2. An Idempotency-Key makes any request idempotent.
+[[nodiscard]] Idempotency idempotency_of(const net::HttpRequest& request);
+// Whether the service retries a response with this status. grpc_status: 0 unless the call failed at once.
+[[nodiscard]] bool is_retried(const model::ServiceHttp* declared, const RequestTerms& terms, int status, int grpc_status);
 
 // In grpc-timeout of a gRPC call, in net::kTimeoutHeader of any other request; rounded up, and never 0.
 void tell_time_left(net::HttpHeaders& headers, Duration left);

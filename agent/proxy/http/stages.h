@@ -33,6 +33,8 @@ struct HttpAttempt {
   bool beside = false;           // a hedged attempt, which must not pause
   bool silent = false;           // the transport has reported silence, and no connection was opened since
   bool bound_to_client = false;  // `dedicated` lasts as long as the client's connection
+  bool delivered = false;    // a body of more than kReplayBytesMax is known to have reached the application
+  bool half_closed = false;  // the application was told that the client has closed its side
   // Set if the request travels on a connection that serves only its client. Valid while the request is open.
   const HttpPools::Agent* dedicated = nullptr;
   FairQuota::Slot
@@ -49,7 +51,6 @@ struct HttpAttempt {
     reserve_slot.reset();
     deadline = kNever;
   }
-  [[nodiscard]] EndReport failure(net::HttpReset reset) const;
 };
 
 enum class Step : std::uint8_t { Continue, Pause, Respond };

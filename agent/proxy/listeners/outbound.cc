@@ -442,7 +442,7 @@ void OutboundConnection::recheck_alternatives() {
     count_call(ReasonCode::HostTimeout);
     call_state_ = CallState::None;
   }
-  if (!tries_->attempts.has_other(worker_.selector(), asked(), worker_.loop().now())) return tries_->recheck->start_after(worker_.limits().attempt_time);
+  if (decide_retry({Setback::Kind::Silent}) == RetryAction::Wait) return tries_->recheck->start_after(worker_.limits().attempt_time);
   tries_->waits = false;
   tries_->dial->cancel();
   on_dial_failed({ReasonCode::HostTimeout, "timed out waiting for the destination agent", {}});
@@ -485,7 +485,8 @@ void OutboundConnection::local_connected(Result<std::unique_ptr<net::ByteStream>
   if (!result.ok()) {
     const LocalInstance* instance = find_instance(*worker_.snapshot(), tries_->attempts.endpoint().instance_id);
     const bool by_default = instance != nullptr && instance->limits.connect_timeout == Duration{};
-    return attempt_failed({dial_reason(result.error()), result.error().message, {}}, by_default && !tries_->waits && result.error().code == Code::Timeout);
+    const bool busy = by_default && !tries_->waits && result.error().code == Code::Timeout;
+    return attempt_failed({dial_reason(result.error()), result.error().message, {}}, {busy ? Setback::Kind::Busy : Setback::Kind::Unreachable});
   }
   if (header != model::ProxyProtocol::None) response_key_ = 0;  // the header would look like the caller's data
   early_.insert(0, caller_header(header, client_->remote(), (*result)->remote(), source_.text()));
@@ -512,7 +513,13 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool native) {
   if (!client_ended_ && early_.size() < kEarlyBytesMax) client_->resume_reading();
 }
 
-void OutboundConnection::attempt_failed(EndReport report, bool may_wait_longer) {
+RetryAction OutboundConnection::decide_retry(const Setback& setback) {
+  const MonoTime now = worker_.loop().now();
+  const bool has_alternative = setback.kind == Setback::Kind::Silent && tries_->attempts.has_other(worker_.selector(), asked(), now);
+  return tries_->retry.decide(setback, {.now = now, .out_of_time = now >= tries_->deadline, .has_alternative = has_alternative}).action;
+}
+
+void OutboundConnection::attempt_failed(EndReport report, const Setback& setback) {
   if (port_ == kAnyPort && (report.reason == ReasonCode::PortUnknown || report.reason == ReasonCode::ConnectRefused)) return try_next_target(std::move(report));
   worker_.metrics().attempt_failed(destination_, report.reason);
   const MonoTime now = worker_.loop().now();
@@ -522,9 +529,11 @@ void OutboundConnection::attempt_failed(EndReport report, bool may_wait_longer) 
     Candidates::rest(tries_->attempts.chosen().use, now + kFullInstanceRest);
   else if (tries_->attempts.candidates().failed(tries_->attempts.chosen().use, now - tries_->began, now))
     worker_.report_ejection(destination_, tries_->attempts.endpoint().instance_id, "unreachable", report);
+  const RetryAction action = decide_retry(setback);
+  if (action == RetryAction::Fail) return refuse(std::move(report));
   tries_->last_failure = std::move(report);
   tries_->retry_due = true;
-  may_wait_longer ? tries_->attempts.postpone() : tries_->attempts.exclude(full);
+  action == RetryAction::Postpone ? tries_->attempts.postpone() : tries_->attempts.exclude(full);
   next_attempt();
 }
 
@@ -609,12 +618,10 @@ void OutboundConnection::on_dial_failed(DialFailure failure) {
   constexpr ReasonCode kPolicy[] = {ReasonCode::DeniedByIntention, ReasonCode::DeniedByDefault, ReasonCode::TokenRequired, ReasonCode::DeniedByAuthorizer};
   const bool policy = std::find(std::begin(kPolicy), std::end(kPolicy), report.reason) != std::end(kPolicy);
   if (policy || failure.overloaded_here) return refuse(std::move(report));
-  if (failure.maybe_delivered) tries_->deadline = worker_.loop().now();  // it counts against the instance, and was the last attempt
-  const bool host_is_silent = report.reason == ReasonCode::HostTimeout && !tries_->waits && connect_timeout(*worker_.snapshot(), source_, destination_) == Duration{};
-  // A released agent does not wait for its application. Repeating the attempt has the same effect.
-  const bool may_repeat = !tries_->waits || worker_.loop().now() - tries_->began >= worker_.limits().dial_time / 2;
-  const bool queue_is_full = report.reason == ReasonCode::ConnectTimeout && !final && may_repeat;
-  attempt_failed(std::move(report), host_is_silent || queue_is_full);
+  Setback setback{Setback::Kind::Unreachable, failure.maybe_delivered};
+  if (report.reason == ReasonCode::ConnectTimeout) setback.kind = setback_kind({final, tries_->waits, worker_.loop().now() - tries_->began}, worker_.limits());
+  if (report.reason == ReasonCode::HostTimeout && !tries_->waits && connect_timeout(*worker_.snapshot(), source_, destination_) == Duration{}) setback.kind = Setback::Kind::Busy;
+  attempt_failed(std::move(report), setback);
 }
 
 void OutboundConnection::no_longer_pending() {

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "agent/proxy/balancing/attempts.h"
+#include "agent/proxy/balancing/retry_policy.h"
 #include "agent/proxy/limits/breaker.h"
 #include "agent/proxy/listeners/connection.h"
 #include "agent/proxy/balancing/service_loader.h"
@@ -42,6 +43,7 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
     std::shared_ptr<const model::RouteChain> chain;           // of the service; null: none
     std::shared_ptr<const model::UpstreamSettings> upstream;  // what the caller says of the service; null: nothing
     Attempts attempts;
+    RetryPolicy retry;
     MonoTime began{};  // the last one
     MonoTime deadline{};
     bool waits = false;  // the last one has no alternative, so it may last until the deadline
@@ -90,7 +92,8 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   [[nodiscard]] bool is_native_stream() const;
   void recheck_alternatives();
   void local_connected(Result<std::unique_ptr<net::ByteStream>> result, model::ProxyProtocol header);
-  void attempt_failed(EndReport report, bool may_wait_longer = false);
+  void attempt_failed(EndReport report, const Setback& setback = {Setback::Kind::Unreachable});
+  [[nodiscard]] RetryAction decide_retry(const Setback& setback);
   void refuse(EndReport report);
   void no_longer_pending();
   [[nodiscard]] std::string with_caller(std::string text) const;

@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <array>
 
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "agent/proxy/worker_context.h"
 #include "base/clock.h"
 #include "net/http/gzip.h"

@@ -1,5 +1,5 @@
 // The rate limit and quotas of the consumer that api_key.cc has identified.
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "agent/proxy/usage/api_meter.h"
 #include "agent/proxy/worker_context.h"
 
@@ -88,7 +88,7 @@ class ConsumerMeter final : public StreamFilter {
 
   void on_response_headers(net::HttpResponse& response, const EndReport* local) override {
     if (!counted_) return;
-    const auto rejected = local != nullptr ? std::optional(local->reason) : call_->refused();
+    const auto rejected = local != nullptr ? std::optional(local->reason) : call_->record().refusal();
     if (rejected && *rejected != model::ReasonCode::Connected && !was_reached(*rejected)) {
       worker_->api_meter().with_ledger([this](QuotaLedger& ledger) { ledger.refund(key_); });
       counted_ = false;

@@ -3,9 +3,9 @@
 #include "model/openapi/contract.h"
 
 #include "agent/proxy/auth/tokens.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "agent/proxy/http/client_address.h"
 #include "agent/proxy/http/filters/filter.h"
-#include "agent/proxy/http/http_call.h"
 #include "agent/proxy/worker_context.h"
 #include "base/telemetry/log.h"
 #include "net/loop/callback_scope.h"

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "agent/proxy/worker_context.h"
 #include "base/text/time_text.h"
 
@@ -45,6 +45,9 @@ class ThrottledStream final : public net::HttpStream, net::HttpStreamObserver {
   }
   void on_silence() override {
     if (observer_ != nullptr) observer_->on_silence();
+  }
+  void on_probe(net::Http2Probe probe) override {
+    if (observer_ != nullptr) observer_->on_probe(std::move(probe));
   }
   void on_writable() override {
     if (observer_ != nullptr) observer_->on_writable();

@@ -1,8 +1,8 @@
 // Browser login with OpenID Connect. agent/proxy/login has its parts.
 #include <utility>
 
+#include "agent/proxy/http/call/http_call.h"
 #include "agent/proxy/http/client_address.h"
-#include "agent/proxy/http/http_call.h"
 #include "agent/proxy/http/local_response.h"
 #include "agent/proxy/login/flow.h"
 #include "agent/proxy/login/logins.h"

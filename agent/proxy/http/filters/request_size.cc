@@ -1,5 +1,5 @@
 // A route's or service's limit on request bodies.
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "net/http/headers.h"
 #include "net/rpc/rpc_grpc.h"
 

@@ -1,7 +1,7 @@
 // Tokens of requests: signatures, what is remembered, and what a caller and a program see of it.
 #include "agent/proxy/auth/tokens.h"
 
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 #include "tests/unit/agent/proxy/auth/token_samples.h"
 

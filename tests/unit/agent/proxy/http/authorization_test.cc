@@ -1,7 +1,7 @@
 // Another program that decides on requests: what it is asked, and what follows from its answer.
 #include "agent/proxy/http/authorization.h"
 
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 
 namespace mesh::proxy::authorization_test {

@@ -2,7 +2,7 @@
 #include "agent/proxy/listeners/handed_connection.h"
 #include "base/telemetry/log.h"
 #include "base/text/regex_scope.h"
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "net/http/websocket.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 

@@ -1,7 +1,7 @@
 // What a request may take: time from hop to hop, silence, the size of messages, a place under overload.
 #include "agent/proxy/http/request_terms.h"
 
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 
 namespace mesh::proxy::request_terms_test {

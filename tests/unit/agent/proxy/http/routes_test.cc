@@ -1,5 +1,5 @@
 // What configuration entries do to requests and connections on their way.
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "agent/proxy/login/logins.h"
 #include "base/text/base64.h"
 #include "base/telemetry/log.h"

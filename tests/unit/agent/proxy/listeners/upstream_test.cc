@@ -1,5 +1,5 @@
 // What a caller's service-defaults say of the services that it calls, and instances that answer and are no good.
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 
 namespace mesh::proxy::upstream_test {

@@ -1,15 +1,16 @@
-// HttpHedge: the second try of a request whose instance takes long to answer (Hedge of a service or route), at another instance. Who answers
-// first has answered; the other try is given up. Each costs a place in the retry budget of the service.
+// HttpHedge: the second try of a request whose instance takes long to answer (Hedge of a service or route),
+// at another instance. Who answers first has answered; the other try is given up. Each costs a place in the
+// retry budget of the service.
 //
-// The call has one try of its own, as always; this holds the other one, and changes places with it when that is the better one. Made for
-// requests that may be hedged, when their instance has all of them.
+// The call has one try of its own, as always; this holds the other one, and changes places with it when that
+// is the better one. Made for requests that may be hedged, when their instance has all of them.
 //
 // Worker loop only. Belongs to the HttpCall; on_answer and take_over may destroy it.
 #pragma once
 
 #include <memory>
 
-#include "agent/proxy/http/http_call.h"
+#include "agent/proxy/http/call/http_call.h"
 #include "net/http/stream.h"
 #include "net/loop/timer.h"
 
@@ -22,21 +23,19 @@ class HttpHedge final : public net::HttpStreamObserver {
   HttpHedge(const HttpHedge&) = delete;
   HttpHedge& operator=(const HttpHedge&) = delete;
 
-  // May it be made twice at the same time?
-  [[nodiscard]] static bool allows(const HttpCall& call);
   // The call's own try has an answer that counts.
   void answered();
-  // The call's own try has failed. True: the other one is its own now, and is waited for.
-  [[nodiscard]] bool take_over(const EndReport& why);
-  // Likewise, where its instance is not to blame.
-  [[nodiscard]] bool take_over();
+  // The other try is open, and still allowed.
+  [[nodiscard]] bool may_answer();
+  // The call's own try has failed: the other one is its own now, and is waited for. REQUIRES may_answer().
+  void take_over();
   // Both took too long: the call's own is the older one from here on, which is to blame.
   void time_passed();
 
  private:
   void ask();
   void change_places();
-  [[nodiscard]] bool other_may_answer();
+  [[nodiscard]] AttemptFeedback feedback() { return {calls_, call_, instances_, now_, server_.get()}; }
   void give_up();
 
   void on_answer(net::HttpResponse answer, bool ends) override;

@@ -1,4 +1,4 @@
-#include "agent/proxy/http/request_body.h"
+#include "agent/proxy/http/call/request_body.h"
 
 #include <algorithm>
 
@@ -13,6 +13,16 @@ namespace {
 constexpr Duration kUploadGraceTime = seconds(30);
 constexpr std::size_t kUploadBytesPerSecondMin = std::size_t{16} * 1024;
 constexpr std::size_t kBodyChargeBytes = std::size_t{16} * 1024;  // the unit in which the quota is charged
+
+// Adds charges until they cover `bytes`. False if the quota has no room.
+bool charge_body(std::vector<FairQuota::Slot>& charges, std::size_t bytes, ByteQuota& quota,
+                 const std::string& holder) {
+  while (charges.size() * kBodyChargeBytes < bytes) {
+    if (!quota.has_room(holder, kBodyChargeBytes)) return false;
+    charges.push_back(quota.charge(holder, kBodyChargeBytes));
+  }
+  return true;
+}
 
 }  // namespace
 
@@ -57,7 +67,8 @@ void RequestBody::collect_pending() {
   const bool complete = ended_ || held.has_end;
   if (received > bytes_max || net::content_length_of(headers).value_or(0) > bytes_max)
     return conclude(error(Code::Invalid, "the request body exceeds {} bytes", bytes_max));
-  if (!charge(received))
+  // Only for the bytes that have arrived, so that a Content-Length alone reserves nothing.
+  if (!charge_body(held.charges, received, held.collection->quota, held.collection->holder))
     return conclude(error(Code::Overloaded, "too many request bodies are being buffered; retry later"));
   if (headers.has_token("expect", "100-continue")) {  // RFC 9110 section 10.1.1
     headers.remove("expect");
@@ -70,16 +81,6 @@ void RequestBody::collect_pending() {
   if (replay_.empty()) return conclude(ByteView(held.collected));
   const Bytes joined = Bytes(replayed()) + held.collected;
   conclude(ByteView(joined));
-}
-
-// For the bytes that have arrived, so that a Content-Length alone reserves nothing.
-bool RequestBody::charge(std::size_t bytes) {
-  const Collection& collection = *held_->collection;
-  while (held_->charges.size() * kBodyChargeBytes < bytes) {
-    if (!collection.quota.has_room(collection.holder, kBodyChargeBytes)) return false;
-    held_->charges.push_back(collection.quota.charge(collection.holder, kBodyChargeBytes));
-  }
-  return true;
 }
 
 void RequestBody::conclude(const Result<ByteView>& body) {
@@ -111,9 +112,14 @@ void RequestBody::release() {
   if (std::exchange(held.has_end, false)) held.reader.on_released_end(std::exchange(held.trailers, {}));
 }
 
-void RequestBody::forward(ByteView data, net::HttpStream& server, std::size_t replay_max) {
-  const std::size_t total = replay_.size() + data.size();
-  if (total > replay_max && (!held_ || total > held_->complete_bytes)) forbid_replay();
+void RequestBody::retain(std::size_t bytes, ByteQuota& quota, const std::string& holder) {
+  if (!retained_) retained_ = std::make_unique<std::vector<FairQuota::Slot>>();
+  const std::size_t total = replay_.size() + bytes;
+  if (total > kRetainedBytesMax || !charge_body(*retained_, total, quota, holder)) forbid_replay();
+}
+
+void RequestBody::forward(ByteView data, net::HttpStream& server) {
+  forwarded_bytes_ += data.size();
   if (replayable_) replay_.append(data);
   if (server.send(data))
     consume(data.size());

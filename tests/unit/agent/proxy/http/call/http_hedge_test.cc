@@ -1,4 +1,4 @@
-#include "agent/proxy/http/http_hedge.h"
+#include "agent/proxy/http/call/http_hedge.h"
 
 #include "agent/proxy/balancing/answer_times.h"
 #include "base/rng.h"

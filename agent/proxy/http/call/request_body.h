@@ -5,6 +5,9 @@
 // flow-control window bounds them. Collected bytes are consumed, and count against the worker's quota
 // instead. They are released at the pace of the application, so that a mirror can keep up.
 //
+// The start of a body is kept for a retry. A larger body is retained only until an application has it, and
+// counts against a quota of its own.
+//
 // A request that never waits allocates only its replay buffer.
 #pragma once
 
@@ -25,6 +28,9 @@ namespace mesh::proxy {
 inline constexpr std::size_t kReplayBytesMax = std::size_t{64} * 1024;
 // As much as gRPC's C core retains. It does not reliably repeat a call that the agent refuses.
 inline constexpr std::size_t kGrpcReplayBytesMax = std::size_t{256} * 1024;
+// Until it reaches an application, flow control stops a body after about 1 MiB. Only an agent that collects
+// the body for a filter, or does not report its delivery, takes more.
+inline constexpr std::size_t kRetainedBytesMax = std::size_t{2} * 1024 * 1024;
 
 class RequestBody {
  public:
@@ -62,10 +68,22 @@ class RequestBody {
   void release();
   // The request has ended. No callback follows.
   void discard() {
+    end_retention();
     if (holding_) discard_held();
   }
 
-  void forward(ByteView data, net::HttpStream& server, std::size_t replay_max);
+  // If this is true, call retain() or forbid_replay() before forwarding so many bytes.
+  [[nodiscard]] bool outgrows(std::size_t bytes, std::size_t replay_max) const {
+    const std::size_t total = replay_.size() + bytes;
+    return total > replay_max && replayable_ && (!held_ || total > held_->complete_bytes);
+  }
+  // Makes room for them until end_retention(), or forbids a replay if there is none.
+  void retain(std::size_t bytes, ByteQuota& quota, const std::string& holder);
+  void end_retention() {
+    if (retained_) forbid_replay();
+  }
+  void forward(ByteView data, net::HttpStream& server);
+  [[nodiscard]] std::uint64_t forwarded_bytes() const { return forwarded_bytes_; }
   void on_server_writable() { consume(std::exchange(owed_, 0)); }
   // Sends what earlier attempts have sent. REQUIRES is_replayable().
   void replay(net::HttpStream& server) {
@@ -73,8 +91,11 @@ class RequestBody {
   }
   [[nodiscard]] ByteView replayed() const { return replay_; }
   [[nodiscard]] bool is_replayable() const { return replayable_; }
+  // A retained body is replayed only if no application has had it.
+  [[nodiscard]] bool is_within_retry_limit() const { return replayable_ && !retained_; }
   void forbid_replay() {
     replayable_ = false;
+    retained_.reset();
     if (!replay_.empty()) RecycledBytes().swap(replay_);
   }
   void on_response() {
@@ -86,8 +107,9 @@ class RequestBody {
   [[nodiscard]] bool has_ended() const { return ended_; }
   void set_ended(bool ended) { ended_ = ended; }
   [[nodiscard]] net::HttpHeaders& trailers() { return trailers_; }  // for a replay
+  // Without a retained body, which has its own quota and must not cost its client the connection.
   [[nodiscard]] std::size_t unsent_bytes() const {
-    return replay_.size() + owed_ + (held_ ? held_->pending.size() : 0);
+    return (retained_ ? 0 : replay_.size()) + owed_ + (held_ ? held_->pending.size() : 0);
   }
 
  private:
@@ -115,7 +137,6 @@ class RequestBody {
   };
 
   void collect_pending();
-  [[nodiscard]] bool charge(std::size_t bytes);
   void conclude(const Result<ByteView>& body);
   void on_timer();
   void consume(std::size_t bytes);
@@ -126,7 +147,9 @@ class RequestBody {
   const std::unique_ptr<net::HttpStream>& client_;
   std::unique_ptr<Held> held_;  // from the first wait on
   RecycledBytes replay_;
+  std::unique_ptr<std::vector<FairQuota::Slot>> retained_;  // its charges, once it is over the limit
   net::HttpHeaders trailers_;
+  std::uint64_t forwarded_bytes_ = 0;
   std::size_t owed_ = 0;  // forwarded, but not consumed until the server has room
   bool holding_ = false;
   bool replayable_ = true;

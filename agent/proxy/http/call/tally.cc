@@ -1,0 +1,77 @@
+#include "agent/proxy/http/call/tally.h"
+
+#include "agent/proxy/http/http_calls.h"
+#include "agent/proxy/worker_context.h"
+
+namespace mesh::proxy {
+
+model::CallEnd call_end(const HttpCalls& calls, const HttpCall& call, model::ReasonCode reason,
+                        Duration took) {
+  const bool external = calls.origin().outsider != nullptr;
+  return call.record().conclude({.reason = reason,
+                                 .http = true,
+                                 .status = call.status(),
+                                 .grpc_status = call.grpc_status().value_or(0),
+                                 .established = call.has_switched(),
+                                 .responded = call.status() != 0,
+                                 .public_client = external,
+                                 .uploading = !call.has_whole_request(),
+                                 .took = took,
+                                 .client_limited = reason == model::ReasonCode::RateLimited && external &&
+                                                   !call.instances().has_chosen() &&
+                                                   call.record().last_failure() == nullptr});
+}
+
+ServiceName gateway_backend(const HttpCalls& calls, const HttpCall& call, model::CallResult result) {
+  const CallRecord::FailedAttempt* failed = call.record().last_failure();
+  const ServiceName& attempted =
+      failed != nullptr && !call.instances().has_chosen() ? failed->service : call.service();
+  // A fault or a limit ends a request before its backend is selected.
+  const model::RouteWay* way = call.way();
+  if (result != model::CallResult::Succeeded && attempted == calls.origin().destination && way != nullptr &&
+      !(way->acts && answers_itself(*way->acts)))
+    return ServiceName(way->targets.front().key());
+  return attempted;
+}
+
+// A call counts at its source, unless that reports to another cluster or is not an agent.
+void tally_call(const HttpCalls& calls, const HttpCall& call, const model::CallEnd& end,
+                model::CallResult result, const ServiceName* backend) {
+  const HttpOrigin& from = calls.origin();
+  if ((from.is_agent() && !from.source.is_remote()) || from.is_exposed()) return;
+  const Attempts& instances = call.instances();
+  const MeshEndpoint* chosen = instances.has_chosen() ? &instances.endpoint() : nullptr;
+  TalliedInstance instance(call.service(), chosen);
+  if (const CallRecord::FailedAttempt* before = call.record().last_failure()) {
+    const bool followed =
+        before->tries != call.tries() || (chosen != nullptr && chosen != before->endpoint.get());
+    if (followed) tally_retry(calls, *before);
+    if (chosen == nullptr) instance = TalliedInstance(before->service, before->endpoint.get());
+  }
+  if (from.direction == Direction::Inbound && call.local_instance() != nullptr) {
+    instance.node_id = calls.worker().snapshot()->node_id.text();
+    instance.id = call.current().instance;
+  }
+  const bool via_gateway = backend != nullptr;
+  if (via_gateway) instance.service = backend;
+  calls.worker().call_tally().count({from.source, via_gateway ? *instance.service : from.destination, end,
+                                     result, instance, instances.subset(), call.request().path, via_gateway,
+                                     call.sent(), call.received(), from.direct != nullptr});
+}
+
+void tally_if_stuck(const HttpCalls& calls, const HttpCall& call) {
+  if (call.status() != 0 || !call.instances().has_chosen() || !call.has_whole_request()) return;
+  if (calls.worker().loop().now() - call.record().received_at() < kStuckCallTime) return;
+  const HttpOrigin& from = calls.origin();
+  calls.worker().call_tally().count_in_flight(from.source,
+                                              calls.at_gateway() ? call.service() : from.destination,
+                                              {call.service(), &call.instances().endpoint()}, {.stuck = 1});
+}
+
+void tally_retry(const HttpCalls& calls, const CallRecord::FailedAttempt& failed) {
+  const HttpOrigin& from = calls.origin();
+  calls.worker().call_tally().count_retry(from.source, calls.at_gateway() ? failed.service : from.destination,
+                                          {failed.service, failed.endpoint.get()}, failed.reason);
+}
+
+}  // namespace mesh::proxy
