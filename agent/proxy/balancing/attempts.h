@@ -47,6 +47,10 @@ class Attempts {
   void exclude(bool reached = false);
   // Instead of exclude(), for an instance that did not respond in time. It is chosen again once no other is left.
   void postpone();
+  // Instead of exclude(), if only its connection was at fault: it may be chosen again.
+  void keep() {
+    if (returned_) postponed_id_ = chosen_.id;
+  }
   void start_over();
   // For a try of the same request at the same time, at another instance of the target. REQUIRES that one was chosen. Once next() has
   // chosen the other one, set_reached() says whether this one can be had.

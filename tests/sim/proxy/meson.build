@@ -7,9 +7,8 @@ proxy_sim = executable('proxy_sim',
   dependencies: [agent_proxy, nghttp2, liburing, dependency('dl'), shared_pch])
 
 # A seed takes about 6 ms unoptimized.
-known = ['--stop-at-failure', '--ignore', 'refusal']
-test('sim_proxy', proxy_sim, args: known + ['--seeds', '4000'], suite: 'sim', timeout: 300)
-test('sim_proxy_is_deterministic', proxy_sim, args: known + ['--first', '100001', '--seeds', '200', '--twice'],
+test('sim_proxy', proxy_sim, args: ['--stop-at-failure', '--seeds', '4000'], suite: 'sim', timeout: 300)
+test('sim_proxy_is_deterministic', proxy_sim, args: ['--stop-at-failure', '--first', '100001', '--seeds', '200', '--twice'],
   suite: 'sim', timeout: 300)
-test('sim_proxy_more_seeds', proxy_sim, args: known + ['--first', '10001', '--seeds', '30000'],
+test('sim_proxy_more_seeds', proxy_sim, args: ['--stop-at-failure', '--first', '10001', '--seeds', '30000'],
   suite: ['sim', 'full'], timeout: 900)

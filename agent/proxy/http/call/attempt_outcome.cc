@@ -123,6 +123,12 @@ EndReport timeout_report(Duration timeout, const HttpAttempt& attempt) {
   return {ReasonCode::AnswerTimeout, "no response within " + format_duration(timeout), {}, attempt.endpoint};
 }
 
+EndReport instance_timeout_report(const HttpAttempt& attempt) {
+  std::string text = fmt::format("no complete response within {} (local_request_timeout_ms)",
+                                 format_duration(attempt.timeout));
+  return {ReasonCode::AnswerTimeout, std::move(text), {}, attempt.endpoint};
+}
+
 Code grpc_meaning_of(net::Http2Error code) {
   if (code == net::Http2Error::Cancel) return Code::Cancelled;
   return code == net::Http2Error::NoError ? Code::Internal : net::code_of_reset(code);

@@ -43,6 +43,7 @@ struct HttpAttempt;
 [[nodiscard]] bool blames_instance(const net::HttpReset& reset, bool is_grpc);
 [[nodiscard]] EndReport silence_report(const HttpAttempt& attempt);
 [[nodiscard]] EndReport timeout_report(Duration timeout, const HttpAttempt& attempt);
+[[nodiscard]] EndReport instance_timeout_report(const HttpAttempt& attempt);
 
 // As gRPC clients interpret RST_STREAM (grpc/grpc: doc/PROTOCOL-HTTP2.md, "Errors").
 [[nodiscard]] Code grpc_meaning_of(net::Http2Error code);

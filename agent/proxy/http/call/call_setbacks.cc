@@ -100,20 +100,16 @@ void HttpCall::time_passed() {
   arm_timer();
   if (expiry == Silence && waits_in_silence()) return reconsider_silence();
   if (expiry == None || expiry == Silence) return;
-  const Duration instance_timeout = current_.timeout;
+  if (expiry == Instance) {  // only this attempt is late, so a hedged one may still answer
+    const EndReport report = instance_timeout_report(current_);
+    return awaits_response() ? failed_here(report) : out_of_time(report);
+  }
   if (hedge_) hedge_->time_passed();
   hedge_.reset();
   if (expiry == Step) return step_timed_out();
   if (expiry == Deadline) return out_of_time(timeout_report(terms().timeout, current_));
-  if (expiry == Idle)
-    return out_of_time({ReasonCode::IdleTimeout,
-                        "idle for " + format_duration(timeouts_.idle_time()),
-                        {},
-                        current_.endpoint});
-  std::string text = fmt::format("no complete response within {} (local_request_timeout_ms)",
-                                 format_duration(instance_timeout));
-  EndReport report{ReasonCode::AnswerTimeout, std::move(text), {}, current_.endpoint};
-  awaits_response() ? failed_here(report) : out_of_time(std::move(report));
+  out_of_time(
+      {ReasonCode::IdleTimeout, "idle for " + format_duration(timeouts_.idle_time()), {}, current_.endpoint});
 }
 
 void HttpCall::step_timed_out() {
@@ -166,6 +162,7 @@ bool HttpCall::recover(const Setback& setback, const EndReport& why, Blame blame
       return false;
     case Repeat:
       server_.reset();
+      instances_.keep();
       attempt();
       break;
     case Yield:
@@ -191,23 +188,23 @@ bool HttpCall::recover(const Setback& setback, const EndReport& why, Blame blame
 RetryFacts HttpCall::retry_facts(const Setback& setback, ReasonCode reason) {
   WorkerContext& worker = calls_.worker_;
   const bool silent = setback.kind == Setback::Kind::Silent;
+  const bool reached = setback.delivered || setback.kind == Setback::Kind::Failed;
   const bool timed_out = reason == ReasonCode::HostTimeout || reason == ReasonCode::ConnectTimeout;
   // An instance that stalls or dies fails all its requests together, often more than the budget holds. Once
   // it is ejected, it gets no first attempts but probes, so moving those requests cannot multiply the
   // service's load.
   const bool stranded = tries_ == 1 && instances_.chosen().use.ejected();
-  return {.now = now(),
-          .idempotency =
-              silent && calls_.is_login(request_.head) ? Idempotency::None : idempotency_of(request_.head),
-          .replayable = setback.delivered || setback.kind == Setback::Kind::Failed
-                            ? body_.is_within_retry_limit()
-                            : body_.is_replayable(),
-          .out_of_time = timed_out && took() >= worker.limits().silence_timeout,
-          .has_alternative = silent && has_other_instance(),
-          .hedged = hedge_ && hedge_->may_answer(),
-          .retries_max = terms().retries,
-          .budget = stranded || terms().retries == 0 ? nullptr
-                                                     : &worker.selector().retries(calls_.from_.destination)};
+  return {
+      .now = now(),
+      .idempotency =
+          silent && calls_.is_login(request_.head) ? Idempotency::None : idempotency_of(request_.head),
+      .replayable = reached ? body_.is_within_retry_limit() && !current_.half_closed : body_.is_replayable(),
+      .out_of_time = timed_out && took() >= worker.limits().silence_timeout,
+      .has_alternative = silent && has_other_instance(),
+      .hedged = hedge_ && hedge_->may_answer(),
+      .retries_max = terms().retries,
+      .budget =
+          stranded || terms().retries == 0 ? nullptr : &worker.selector().retries(calls_.from_.destination)};
 }
 
 void HttpCall::move_on(const EndReport& why, bool may_return) {

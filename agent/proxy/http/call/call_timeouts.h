@@ -45,8 +45,7 @@ class CallTimeouts {
   [[nodiscard]] MonoTime next(MonoTime instance) const {
     return std::min({enforces_deadline_ ? deadline_ : kNever, idle_, instance, step_, silence_});
   }
-  // Returns the earliest time that has passed. Silence is reported once, and every other expiry ends the
-  // step.
+  // Returns the earliest time that has passed. Step and Silence are reported once.
   [[nodiscard]] Expiry expire(MonoTime now, MonoTime instance) {
     const MonoTime due = next(instance);
     if (now < due) return Expiry::None;
@@ -55,7 +54,8 @@ class CallTimeouts {
                           : due == instance ? Expiry::Instance
                           : due == step_    ? Expiry::Step
                                             : Expiry::Silence;
-    (expiry == Expiry::Silence ? silence_ : step_) = kNever;
+    if (expiry == Expiry::Step) step_ = kNever;
+    if (expiry == Expiry::Silence) silence_ = kNever;
     return expiry;
   }
 

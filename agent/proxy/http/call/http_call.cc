@@ -364,7 +364,6 @@ void HttpCall::client_half_closed(Duration silence) {
   const bool forwarded = server_ && !server_->waits() && request_.head.upgrade.empty();
   if (forwarded && server_->half_close()) {
     current_.half_closed = true;
-    body_.forbid_replay();
     hedge_.reset();
     return;
   }

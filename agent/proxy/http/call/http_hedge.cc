@@ -13,7 +13,7 @@ HttpHedge::HttpHedge(HttpCalls& calls, HttpCall& call, const model::Hedge& decla
       call_(call),
       percentile_(declared.percentile),
       began_(calls.worker().loop().now()),
-      timer_(calls.worker().loop(), [this] { ask(); }) {
+      timer_(calls.worker().loop(), [this] { std::exchange(asked_, true) ? time_out() : ask(); }) {
   const auto usual = percentile_ == 0
                          ? std::optional(Duration{})
                          : calls_.worker().selector().answer_times(calls_.origin().destination).value();
@@ -39,6 +39,13 @@ void HttpHedge::change_places() {
   call_.swap_attempt(server_, instances_, now_);
   if (server_) server_->set_observer(this);
   own_is_second_ = !own_is_second_;
+  timer_.start_at(now_.deadline);
+}
+
+void HttpHedge::time_out() {
+  if (server_) feedback().failed(instance_timeout_report(now_));
+  now_.release();
+  server_.reset();
 }
 
 // Policy may have changed since it was asked: HttpCalls::recheck() looks at the call's own instance.

@@ -34,6 +34,7 @@ class HttpHedge final : public net::HttpStreamObserver {
 
  private:
   void ask();
+  void time_out();
   void change_places();
   [[nodiscard]] AttemptFeedback feedback() { return {calls_, call_, instances_, now_, server_.get()}; }
   void give_up();
@@ -49,11 +50,12 @@ class HttpHedge final : public net::HttpStreamObserver {
   HttpCall& call_;
   const std::uint32_t percentile_;
   const MonoTime began_;
-  net::Timer timer_;
+  net::Timer timer_;  // for the second try, and then for the other one's local_request_timeout_ms
   // The other try, while there is one.
   std::unique_ptr<net::HttpStream> server_;
   Attempts instances_;
   HttpAttempt now_;
+  bool asked_ = false;
   bool own_is_second_ = false;
 };
 

@@ -15,7 +15,7 @@ TEST_CASE("a request without timeouts needs no timer") {
   EXPECT_FALSE(timeouts.is_at_deadline(at(1000)));
 }
 
-TEST_CASE("a late timer reports the earliest time first, and silence keeps the step") {
+TEST_CASE("a late timer reports the earliest time first") {
   CallTimeouts timeouts(true);
   timeouts.set_silence(at(1));
   timeouts.set_step(at(2));
@@ -31,7 +31,6 @@ TEST_CASE("the deadline wins a tie with the step, so that no attempt starts with
   timeouts.set_step(at(2));
   timeouts.set_deadline(at(2));
   EXPECT(timeouts.expire(at(2), kNever) == Deadline);
-  EXPECT_FALSE(timeouts.has_step());
 }
 
 TEST_CASE("traffic postpones the idle timeout, and a second limit can only shorten it") {
@@ -51,6 +50,7 @@ TEST_CASE("the destination knows the deadline, but sets no timer for it") {
   EXPECT(timeouts.next(kNever) == kNever);
   EXPECT(timeouts.is_at_deadline(at(2) - milliseconds(1)));
   EXPECT_FALSE(timeouts.is_at_deadline(at(2) - milliseconds(50)));
+  EXPECT(timeouts.expire(at(3), kNever) == None);
 }
 
 }  // namespace mesh::proxy::call_timeouts_test
