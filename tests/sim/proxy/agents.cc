@@ -1,6 +1,7 @@
 #include "tests/sim/proxy/agents.h"
 
 #include <algorithm>
+#include <array>
 
 #include "agent/proxy/usage/api_meter.h"
 #include "agent/proxy/worker.h"
@@ -25,25 +26,50 @@ bool is_taken(proxy::Breaker& breaker, proxy::BreakerKind kind) {
   return false;
 }
 
+// Registering the metrics takes a tenth of a run, so each host keeps them from one run to the next.
+struct HostMetrics {
+  MetricRegistry registry;
+  proxy::ProxyMetrics families{registry};
+};
+
+HostMetrics& metrics_of(std::size_t host) {
+  static std::array<HostMetrics, kHostsMax> all;
+  return all.at(host);
+}
+
+// The sum of the source's series that have this label value.
+std::size_t source_metric(const std::string& name, std::string_view label) {
+  double sum = 0;
+  metrics_of(0).registry.each_of(name, [&](const MetricSample& sample) {
+    const auto has_label = [label](const auto& pair) { return pair.second == label; };
+    if (std::ranges::any_of(sample.labels, has_label)) sum += sample.value;
+  });
+  return static_cast<std::size_t>(sum);
+}
+
+SourceCounts total_counts() {
+  return {.requests = source_metric("meshd_proxy_http_requests_total", "api"),
+          .retries = source_metric("meshd_proxy_http_retries_total", "yes"),
+          .failed_attempts = source_metric("meshd_proxy_attempt_failures_total", "api")};
+}
+
 }  // namespace
 
 struct Agents::Host {
-  Host(net::Loop& loop, net::HandshakePool& pool, std::uint64_t seed)
+  Host(net::Loop& loop, net::HandshakePool& pool, proxy::ProxyMetrics& metrics, std::uint64_t seed)
       : budgets(proxy::ProxyLimits(), 1, seed),
         worker(loop, {proxy::ProxyLimits(), seed}, {.primary = true, .reserved_paths = {}}, pool, proof,
                budgets, metrics) {}
 
   ClientProof proof;
-  MetricRegistry registry;
-  proxy::ProxyMetrics metrics{registry};
   proxy::SharedBudgets budgets;
   proxy::Worker worker;
   proxy::ProxySnapshot snapshot;
   bool draining = false;
 };
 
-// The loop runs or destroys what the workers have left to it, before their budgets go.
 struct Agents::Parts {
+  const SourceCounts counts_before = total_counts();
   net::HandshakePool pool;
   net::Loop loop{"simulation"};
   std::vector<std::unique_ptr<Host>> hosts;
@@ -55,10 +81,10 @@ Agents::Agents(const World& world) : world_(world), parts_(std::make_unique<Part
   const Scenario& scenario = world.scenario;
   if (scenario.batches_sends) CHECK(parts_->loop.batch_sends().ok());
   for (std::size_t number = 0; number < scenario.hosts; ++number) {
-    Host& host = *parts_->hosts.emplace_back(
-        std::make_unique<Host>(parts_->loop, parts_->pool, world.network.rng.next()));
+    Host& host = *parts_->hosts.emplace_back(std::make_unique<Host>(
+        parts_->loop, parts_->pool, metrics_of(number).families, world.network.rng.next()));
     if (scenario.settings.collects_bodies)
-      host.budgets.api_meter = std::make_shared<proxy::ApiMeter>(host.registry);
+      host.budgets.api_meter = std::make_shared<proxy::ApiMeter>(metrics_of(number).registry);
     const SocketAddress outbound{kLoopback, static_cast<std::uint16_t>(kOutboundPort + number)};
     CHECK(host.worker.listeners().listen(to_address(outbound), to_address(mesh_address(number))).ok());
     host.snapshot = make_snapshot(scenario, number);
@@ -129,19 +155,17 @@ std::vector<std::string> Agents::resources_in_use(bool connections) const {
       connection->add_open_calls(calls);
     note(!calls.by_instance.empty(), "a running call");
     if (!connections) continue;
-    note(host.metrics.open_now != 0, "a connection");
+    note(metrics_of(number).families.open_now != 0, "a connection");
     note(!budgets.connections.take(party, 1).ok(), "the connection budget");
   }
   return used;
 }
 
-std::size_t Agents::metric(const std::string& name, std::string_view label) const {
-  double sum = 0;
-  parts_->hosts.front()->registry.each_of(name, [&](const MetricSample& sample) {
-    const auto has_label = [label](const auto& pair) { return pair.second == label; };
-    if (label.empty() || std::ranges::any_of(sample.labels, has_label)) sum += sample.value;
-  });
-  return static_cast<std::size_t>(sum);
+SourceCounts Agents::counts() const {
+  const SourceCounts now = total_counts();
+  const SourceCounts& before = parts_->counts_before;
+  return {now.requests - before.requests, now.retries - before.retries,
+          now.failed_attempts - before.failed_attempts};
 }
 
 }  // namespace mesh::proxy_sim

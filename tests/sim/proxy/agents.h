@@ -30,8 +30,7 @@ class Agents {
 
   // The budgets and slots that are in use. With `connections`, those of idle connections count too.
   [[nodiscard]] std::vector<std::string> resources_in_use(bool connections) const;
-  // The sum of the source's series that have this label value, or of all.
-  [[nodiscard]] std::size_t metric(const std::string& name, std::string_view label = {}) const;
+  [[nodiscard]] SourceCounts counts() const;
 
  private:
   struct Host;

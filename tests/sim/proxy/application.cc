@@ -53,7 +53,7 @@ class Application::Handler final : Exchange::Observer {
     call_ = &owner_.world_.history.calls.at(*parse_integer<std::size_t>(field(head, ":path").substr(1)));
     auto& arrivals = is_instance()                  ? call_->arrivals
                      : owner_.role_ == Role::Mirror ? call_->mirrored
-                                                    : queries_;
+                                                    : call_->queries;
     number_ = arrivals.size();
     arrival_ = &arrivals.emplace_back(Arrival{.instance = owner_.instance_,
                                               .reply = choose_reply(),
@@ -118,6 +118,11 @@ class Application::Handler final : Exchange::Observer {
       broken(Invariant::Integrity, *call_, "the request's trailers have changed");
   }
 
+  void on_half_close() override {
+    note("is half-closed");
+    arrival_->half_closed_at = clock_.now();
+  }
+
   // ---- the reply ----
 
   void start_reply() {
@@ -134,6 +139,7 @@ class Application::Handler final : Exchange::Observer {
     if (is_instance())
       head.insert(head.end(),
                   {{"x-request", std::to_string(call_->id)}, {"x-arrival", std::to_string(number_)}});
+    if (reply().forges_reason) head.emplace_back("x-meshd-reason", "CONNECT_REFUSED");
     if (is_grpc()) head.emplace_back("content-type", "application/grpc");
     if (is_grpc() && !reply().has_body) head.emplace_back("grpc-status", std::to_string(reply().grpc_status));
     if (reply().has_body && reply().body.has_length)
@@ -154,10 +160,18 @@ class Application::Handler final : Exchange::Observer {
     if (!ending_) return sender_->proceed();
     arrival_->response.ended_at = clock_.now();
     exchange_.set_paused(false);
+    clock_.after(reply().drops_upload_after, [this] { drop_upload(); });
     if (!reply().closes || owner_.protocol_ == Protocol::Http1 || arrival_->request_ended_at != kNoTime)
       return;
     arrival_->broken_at = clock_.now();
     exchange_.reset(ResetCode::NoError);
+  }
+
+  void drop_upload() {
+    if (is_over() || arrival_->request_ended_at != kNoTime) return;
+    note("is dropped after its response");
+    arrival_->broken_at = clock_.now();
+    exchange_.reset(ResetCode::Internal);
   }
 
   void end_response() {
@@ -193,8 +207,7 @@ class Application::Handler final : Exchange::Observer {
   Exchange& exchange_;
   Call* call_ = nullptr;
   Arrival* arrival_ = nullptr;
-  std::size_t number_ = 0;       // of the arrival
-  std::deque<Arrival> queries_;  // the history omits the authorizer's
+  std::size_t number_ = 0;  // of the arrival
   std::optional<BodySender> sender_;
   bool replying_ = false;
   bool ending_ = false;

@@ -37,21 +37,25 @@ void check_copies(const Evidence& seen) {
   const Call& call = seen.call;
   std::size_t free = 1 + (seen.may_be_hedged() ? 1 : 0);
   std::size_t unprocessed = 0;
+  const bool may_lose_connection =
+      !seen.met_only(Trouble::Kind::Gap) && !seen.met_only(Trouble::Kind::QueueFull);
   for (const Arrival& arrival : call.arrivals) {
     const bool broke = broke_before_response(arrival) || broke_with_response(seen, arrival) ||
-                       (arrival.lost_at != kNoTime && !seen.is_calm());
+                       (arrival.lost_at != kNoTime && may_lose_connection);
     if (arrival.was_refused() || (broke && seen.request.is_idempotent())) ++free;
     if (seen.is(Protocol::Grpc) && seen.has_retry_status(arrival)) ++unprocessed;
   }
-  if (seen.request.is_idempotent() && !seen.is_calm()) ++free;
+  if (seen.request.is_idempotent() && may_lose_connection) ++free;
   if (seen.request.method == "GET" && seen.met_network_trouble()) free += seen.scenario.instances.size();
   const std::size_t retries = call.arrivals.size() - std::min(free, call.arrivals.size());
   if (!seen.request.is_repeatable() && retries > unprocessed)
     broken(Invariant::Repetition, call, "it is not safe to repeat, but applications got {} copies",
            call.arrivals.size());
-  if (retries > seen.settings.retries)
-    broken(Invariant::Budget, call, "{} copies exceed {} retries", call.arrivals.size(),
-           seen.settings.retries);
+  if (retries > seen.retries())
+    broken(Invariant::Budget, call, "{} copies exceed {} retries", call.arrivals.size(), seen.retries());
+  if (!seen.request.authorized && seen.is_calm() && call.queries.size() > 1 && !seen.may_be_hedged() &&
+      !seen.may_have_unseen_attempts())
+    broken(Invariant::Repetition, call, "it was tried again after a denial");
   if (call.mirrored.size() > 1) broken(Invariant::Repetition, call, "it was mirrored twice");
 }
 
@@ -88,11 +92,9 @@ class AttemptModel {
     if (may_be_free && seen_.request.body.size() > kReplayBytes) return {Action::Unknown};
     if (may_be_free && take_repeat(arrival)) return {Action::Repeat, at};
     if (arrival.was_refused()) return {Action::Move, at};
-    const Reply& reply = arrival.reply;
-    const bool objects = reply.ending == Ending::ResetStream &&
-                         (reply.code == ResetCode::EnhanceYourCalm ||
-                          (reply.code == ResetCode::Cancel && seen_.is(Protocol::Grpc)));
-    return {seen_.request.is_repeatable() && !objects ? Action::Retry : Action::Stop, at};
+    return {
+        seen_.request.is_repeatable() && !seen_.objects_to_request(arrival) ? Action::Retry : Action::Stop,
+        at};
   }
 
   [[nodiscard]] Step after_timeout(const Arrival& arrival) const {
@@ -111,7 +113,7 @@ class AttemptModel {
 
   Step step_after(const Arrival& arrival) {
     const Time ended = wait_ended(arrival);
-    if (seen_.may_have_idled(seen_.settings.instance_idle_timeout, ended + seen_.slack) ||
+    if (seen_.instance_may_have_idled(ended + seen_.slack) ||
         seen_.may_have_half_closed(ended + seen_.slack) || broke_with_response(seen_, arrival))
       return {Action::Unknown};
     if (ended == arrival.lost_at) return after_timeout(arrival);
@@ -138,7 +140,7 @@ class AttemptModel {
     const bool costs_retry = step.action == Action::Retry || (step.action == Action::Move && round_is_over);
     const bool outgrew = arrival.received > seen_.replay_limit() && !seen_.is_replayable() &&
                          arrival.request_ended_at <= step.at.from;
-    if (step.action == Action::Stop || outgrew || (costs_retry && ++retries_ > seen_.settings.retries)) {
+    if (step.action == Action::Stop || outgrew || (costs_retry && ++retries_ > seen_.retries())) {
       if (next != nullptr)
         broken(Invariant::Repetition, call_, "nothing justifies the copy at {:.6f}", in_seconds(next->at));
       return false;
@@ -175,6 +177,21 @@ class AttemptModel {
   bool destination_may_repeat_ = true;
 };
 
+// If every instance refuses connections, each retry is a round of attempts after a backoff.
+void check_rounds(const Evidence& seen) {
+  const Call& call = seen.call;
+  if (call.reason != "CONNECT_REFUSED" || !call.arrivals.empty() || !seen.met_only(Trouble::Kind::Refuses))
+    return;
+  if (!seen.is_replayable() || seen.request.half_closes || seen.may_have_unseen_attempts()) return;
+  const Duration backoffs = kFirstBackoff * ((1 << seen.retries()) - 1);
+  const auto attempts = static_cast<std::int64_t>((seen.retries() + 1) * kInstancesTriedMax);
+  const Time latest = seen.filtered_at() + backoffs + attempts * (seen.slack + seen.request.authorizer_delay);
+  const bool early = call.responded_at < seen.request.start + backoffs / 2;
+  if ((early && seen.retry_budget_min(call.responded_at) >= 1) || call.responded_at > latest)
+    broken(Invariant::Retry, call, "its failure at {:.6f} does not fit {} retries",
+           in_seconds(call.responded_at), seen.retries());
+}
+
 // ---- hedges ----
 
 // If the first attempt has outlasted the delay, the second copy is a hedge.
@@ -200,7 +217,8 @@ void check_hedge(const Evidence& seen, const Arrival& first) {
 // The failure of one attempt must leave the call to the other.
 void check_takeover(const Evidence& seen) {
   const Call& call = seen.call;
-  const bool failed = call.served_by ? call.status >= 500 : call.reason == "RESET_BY_DESTINATION";
+  const bool failed =
+      call.served_by ? call.status >= 500 && call.status != 501 : call.reason == "RESET_BY_DESTINATION";
   if (!failed || seen.may_have_half_closed(call.responded_at) ||
       seen.deadline_may_have_passed(call.responded_at))
     return;
@@ -216,12 +234,11 @@ void check_takeover(const Evidence& seen) {
 
 void check_attempts(const Evidence& evidence) {
   check_copies(evidence);
+  check_rounds(evidence);
   const Call& call = evidence.call;
   const bool may_be_full = evidence.settings.instance_connections_max != 0;
   if (!evidence.is_calm() || evidence.is(Protocol::Tcp) || may_be_full || call.arrivals.empty()) return;
-  // Attempts that time out before they reach an application leave no trace.
-  const Duration try_timeout = evidence.settings.try_timeout;
-  if (try_timeout != Duration{} && try_timeout <= evidence.slack + evidence.request.authorizer_delay) return;
+  if (evidence.may_have_unseen_attempts()) return;
   AttemptModel(evidence).check();
   if (!evidence.may_be_hedged()) return;
   check_hedge(evidence, call.arrivals.front());

@@ -73,15 +73,14 @@ class Causes {
   }
 
   void add_timeouts() {
-    instance_idled_ = seen_.may_have_idled(settings_.instance_idle_timeout, end_);
+    instance_idled_ = seen_.instance_may_have_idled(end_);
     const bool idled = instance_idled_ || seen_.may_have_idled(settings_.idle_timeout, end_);
     if (instance_idled_) add_cut_by_destination();
     add(seen_.deadline_may_have_passed(end_), {"ANSWER_TIMEOUT", 504, kGrpcDeadlineExceeded, true});
     add(idled, {"IDLE_TIMEOUT", 504, kGrpcDeadlineExceeded, true});
     timer_fired_ = !failures_.empty();
     // The request may not have reached an application.
-    const bool delayed = !seen_.is_calm() || seen_.request.authorizer_delay != Duration{} ||
-                         std::min(settings_.try_timeout, seen_.slack) != seen_.slack;
+    const bool delayed = !seen_.is_calm() || seen_.may_have_unseen_attempts();
     const auto expired = [&](Duration limit) {
       return limit != Duration{} && end_ >= call_.upload.ended_at + limit;
     };
@@ -112,6 +111,12 @@ class Causes {
 
   void add_attempt(const Arrival& arrival) {
     const Reply& reply = arrival.reply;
+    // An agent that is not reading loses the rest of a response together with the upload.
+    const bool may_be_unread = reply.drops_upload_after != kNoTime && seen_.request.read_pause != Duration{};
+    if (arrival.broken_at != kNoTime && (may_be_unread || reply.drops_upload_after < seen_.slack)) {
+      add_reset(kGrpcInternal);
+      add_reset(kGrpcUnavailable);
+    }
     if (arrival.broken_at != kNoTime && reply.ending != Reply::Ending::Complete)
       add_reset(reply.ending == Reply::Ending::ResetStream ? grpc_status_of(reply.code) : kGrpcUnavailable);
     add(seen_.try_may_have_timed_out(arrival, end_), {"ANSWER_TIMEOUT", 504, kGrpcUnavailable});

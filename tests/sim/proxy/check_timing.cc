@@ -8,7 +8,8 @@ namespace {
 using Kind = Trouble::Kind;
 
 constexpr Duration kContinueTime = milliseconds(200);
-constexpr Duration kMoveTime = seconds(4);  // from a silent instance to another
+constexpr Duration kReturnTime = milliseconds(1200);  // from a full listen queue to the source
+constexpr Duration kMoveTime = seconds(4);            // from a silent instance to another
 
 // What must have happened by a certain time, unless the call was over for its client by then.
 void expect_by(const Evidence& seen, Invariant invariant, Time due, Time actual, std::string_view what) {
@@ -36,7 +37,8 @@ void check_idle_time(const Evidence& seen, Duration limit, Time from) {
   if (limit == Duration{} || seen.request.read_pause != Duration{}) return;
   std::vector<Time> active = seen.call.client_activity;
   active.insert(active.end(), seen.call.application_activity.begin(), seen.call.application_activity.end());
-  active.insert(active.end(), {from, seen.filtered_at(), kNoTime});
+  active.insert(active.end(),
+                {from, seen.request.start + seen.settings.injected_delay, seen.filtered_at(), kNoTime});
   std::ranges::sort(active);
   for (std::size_t at = 1; at < active.size(); ++at)
     if (active[at - 1] >= from)
@@ -55,19 +57,27 @@ void check_attempt_timeouts(const Evidence& seen, const Arrival& arrival) {
     expect_by(seen, Invariant::Deadline, began + limit, arrival.over_at(), "the instance's timeout");
 }
 
+// A client must not believe that an accepted upload is succeeding.
+void check_lost_upload(const Evidence& seen, const Arrival& arrival) {
+  const Call& call = seen.call;
+  const Time due = std::max(arrival.broken_at, call.ended_at) + seen.slack;
+  if (call.upload.ended_at <= due || !seen.is_small()) return;
+  if (!call.upload_broken || call.left_at > due || call.reset_code == ResetCode::NoError)
+    broken(Invariant::Integrity, call, "the client did not learn by {:.6f} that its upload was lost",
+           in_seconds(due));
+}
+
 void check_upload(const Evidence& seen, const Arrival& arrival) {
   const Call& call = seen.call;
   const bool is_accepted = call.end == Call::End::Complete && !call.grpc_status && call.status < 300 &&
                            arrival.reply.grpc_status == 0 && !arrival.reply.closes;
   if (!is_accepted || call.upload_abandoned || seen.is_too_large()) return;
+  if (arrival.broken_at != kNoTime) return check_lost_upload(seen, arrival);
   const Time due = std::max(call.upload.ended_at, arrival.at + arrival.reply.read_pause) + seen.slack;
-  const Time end = std::min(arrival.lost_at, call.left_at) + seen.slack;
-  const bool idled = seen.may_have_idled(seen.settings.idle_timeout, end) ||
-                     seen.may_have_idled(seen.settings.instance_idle_timeout, end);
-  const bool has_timers = seen.settings.idle_timeout + seen.settings.instance_idle_timeout != Duration{};
-  if (arrival.request_ended_at != kNoTime ? arrival.request_ended_at <= due
-                                          : idled || has_timers || seen.deadline_may_have_passed(due) ||
-                                                seen.instance_may_have_timed_out(arrival, due))
+  const bool may_idle = seen.settings.idle_timeout + seen.settings.instance_idle_timeout != Duration{};
+  if (arrival.request_ended_at != kNoTime
+          ? arrival.request_ended_at <= due
+          : may_idle || seen.deadline_may_have_passed(due) || seen.instance_may_have_timed_out(arrival, due))
     return;
   broken(Invariant::Progress, call, "the application did not get the complete upload by {:.6f}",
          in_seconds(due));
@@ -114,6 +124,51 @@ void check_cancellation(const Evidence& seen, const Arrival& arrival) {
            in_seconds(due));
 }
 
+// A silent application gets the half-close of its client, or a cancellation if it speaks HTTP/2.
+void check_half_close(const Evidence& seen, const Arrival& arrival) {
+  if (arrival.half_closed_at != kNoTime && !seen.may_have_half_closed(arrival.half_closed_at))
+    broken(Invariant::Integrity, seen.call, "the application got a half-close too early");
+  if (!seen.request.half_closes || seen.may_be_hedged() || arrival.reply.read_pause != Duration{}) return;
+  const Time due = arrival.request_ended_at + 2 * kHalfCloseTime + seen.slack;
+  expect_by(seen, Invariant::Progress, due,
+            std::min({arrival.half_closed_at, arrival.responded_at, arrival.over_at()}), "the half-close");
+}
+
+void check_mirror(const Evidence& seen) {
+  const Call& call = seen.call;
+  const bool delivered = call.served_by && call.arrivals[*call.served_by].request_ended_at != kNoTime;
+  if (seen.settings.mirrors && delivered && seen.request.body.size() <= kReplayBytes &&
+      (call.mirrored.empty() || call.mirrored.front().request_ended_at == kNoTime))
+    broken(Invariant::Progress, call, "the mirror did not get it");
+}
+
+// A request waits only so long for a connection, however many retries it has.
+void check_patience(const Evidence& seen) {
+  const Call& call = seen.call;
+  const Time first = call.arrivals.empty() ? kNoTime : call.arrivals.front().at;
+  const auto instances = static_cast<std::int64_t>(seen.scenario.instances.size());
+  const Duration each = kMoveTime + seen.slack + seen.request.authorizer_delay;
+  const Duration connect_timeout = seen.settings.instance_connect_timeout;
+  const Time ready = std::max(seen.filtered_at(), call.upload.ended_at);
+  if (seen.settings.try_timeout == Duration{} && seen.troubles().size() == 1) {
+    const Time began = std::max(seen.filtered_at(), seen.troubles().front()->during.from);
+    // An idempotent request that is lost with its connection waits for a new one too.
+    const int waits = seen.met(Kind::Lost) && seen.request.is_idempotent() ? 2 : 1;
+    expect_by(seen, Invariant::Deadline, began + waits * kSilenceTime + (instances + 1) * each, first,
+              "the end of the wait");
+  }
+  if (!seen.met_only(Kind::QueueFull) || !seen.is_small()) return;
+  for (const Duration limit : {connect_timeout, seen.settings.try_timeout}) {
+    // The try timeout starts again when another agent has returned the request.
+    const Duration attempt = limit + (limit == connect_timeout ? Duration{} : kReturnTime) + seen.slack +
+                             seen.request.authorizer_delay;
+    const Duration round = instances * attempt + milliseconds(400);
+    if (limit != Duration{})
+      expect_by(seen, Invariant::Deadline, ready + (seen.retries() + 1) * round, first,
+                "the timeout of the connection");
+  }
+}
+
 // A small request leaves an instance that refuses it or is silent.
 void check_move(const Evidence& seen) {
   const Call& call = seen.call;
@@ -135,13 +190,13 @@ void check_move(const Evidence& seen) {
 void check_timing(const Evidence& evidence) {
   const Call& call = evidence.call;
   check_deadline(evidence);
-  if (!evidence.is_calm()) return check_move(evidence);
+  if (!evidence.is_calm()) {
+    check_patience(evidence);
+    return check_move(evidence);
+  }
   const bool may_be_full = evidence.settings.instance_connections_max != 0;
   const Time first = call.arrivals.empty() ? kNoTime : call.arrivals.front().at;
-  const bool may_time_out =
-      evidence.settings.try_timeout != Duration{} &&
-      evidence.settings.try_timeout <= evidence.slack + evidence.request.authorizer_delay;
-  if (!may_be_full && !may_time_out)
+  if (!may_be_full && !evidence.may_have_unseen_attempts())
     expect_by(evidence, Invariant::Progress, evidence.filtered_at() + evidence.slack, first,
               "the first attempt");
   if (first < evidence.request.start + evidence.settings.injected_delay)
@@ -150,9 +205,11 @@ void check_timing(const Evidence& evidence) {
   if (call.arrivals.size() == 1) check_idle_time(evidence, evidence.settings.instance_idle_timeout, first);
   check_continue(evidence);
   check_delivery(evidence);
+  check_mirror(evidence);
   for (const Arrival& arrival : call.arrivals) {
     check_attempt_timeouts(evidence, arrival);
     check_cancellation(evidence, arrival);
+    check_half_close(evidence, arrival);
   }
 }
 

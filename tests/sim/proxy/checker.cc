@@ -61,6 +61,24 @@ void check_concurrency(const Evidence& seen, const Arrival& arrival) {
     broken(Invariant::Limit, seen.call, "instance {} has {} connections", arrival.instance, at_instance);
 }
 
+// The requests that surely wait for a connection to the source's only instance.
+void check_pending(const Evidence& seen) {
+  const Scenario& scenario = seen.scenario;
+  if (seen.settings.pending_max == 0 || scenario.instances != std::vector<std::size_t>{0} ||
+      scenario.troubles.size() != 1)
+    return;
+  const Trouble& trouble = scenario.troubles.front();
+  const Time time = seen.filtered_at() + seen.slack;
+  if (trouble.kind != Kind::QueueFull || trouble.during.from != Time{} || time >= trouble.during.until)
+    return;
+  const std::size_t waiting = std::ranges::count_if(seen.record.history.calls, [&](const Call& other) {
+    return Evidence(seen.record, other).filtered_at() + seen.slack <= time &&
+           other.decided_at() > time + seconds(1);
+  });
+  if (waiting > seen.settings.pending_max && seen.settings.retries == 0 && !seen.settings.allows_overrides)
+    broken(Invariant::Limit, seen.call, "{} requests are pending", waiting);
+}
+
 // When an instance first gave the source a reason to avoid it.
 Time first_trouble(const Record& record, std::size_t instance) {
   Time first = kNoTime;
@@ -130,6 +148,7 @@ void check_history(const Record& record) {
   for (const Call& call : record.history.calls) {
     const Evidence evidence(record, call);
     check_policy(evidence);
+    check_pending(evidence);
     check_failures(evidence);
     check_attempts(evidence);
     check_timing(evidence);
@@ -138,6 +157,7 @@ void check_history(const Record& record) {
   }
   if (record.scenario.settings.sticky) check_stickiness(record);
   check_retry_budget(record);
+  check_metrics(record);
 }
 
 }  // namespace mesh::proxy_sim

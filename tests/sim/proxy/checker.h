@@ -12,5 +12,6 @@ void check_history(const Record& record);
 void check_failures(const Evidence& evidence);
 void check_attempts(const Evidence& evidence);
 void check_timing(const Evidence& evidence);
+void check_metrics(const Record& record);
 
 }  // namespace mesh::proxy_sim

@@ -18,6 +18,7 @@ Fields request_head(const Call& call, Protocol protocol) {
   if (request.body.has_length) head.emplace_back("content-length", std::to_string(request.body.size()));
   if (request.has_idempotency_key) head.emplace_back("idempotency-key", "key");
   if (request.expects_continue) head.emplace_back("expect", "100-continue");
+  if (request.retries) head.emplace_back("x-meshd-retries", std::to_string(*request.retries));
   if (request.user != 0) head.emplace_back("x-user", std::to_string(request.user));
   if (request.timeout != Duration{})
     head.emplace_back(grpc ? "grpc-timeout" : "x-meshd-timeout",
@@ -161,6 +162,7 @@ class Client::Caller final : Exchange::Observer {
         code ? fmt::format("stream is reset with code {}", static_cast<int>(*code)) : "connection ends",
         call_.received);
     call_.reset_code = code;
+    call_.upload_broken = call_.end == Call::End::Complete;
     end(Call::End::Broken);
     leave();
   }

@@ -51,6 +51,10 @@ const Trouble* Evidence::met(Kind kind) const {
   return found == troubles_.end() ? nullptr : *found;
 }
 
+bool Evidence::met_only(Kind kind) const {
+  return !met_closing() && std::ranges::count(troubles_, kind, &Trouble::kind) == std::ssize(troubles_);
+}
+
 bool Evidence::met_network_trouble() const { return met(Kind::Gap) || met(Kind::Lost) || met(Kind::Cut); }
 
 bool Evidence::has_sound_instance() const {
@@ -86,6 +90,13 @@ bool Evidence::has_retry_status(const Arrival& arrival) const {
   return arrival.responded_at != kNoTime && std::ranges::count(settings.retry_on, status) != 0;
 }
 
+bool Evidence::objects_to_request(const Arrival& arrival) const {
+  const Reply& reply = arrival.reply;
+  return reply.ending == Reply::Ending::ResetStream &&
+         (reply.code == ResetCode::EnhanceYourCalm ||
+          (reply.code == ResetCode::Cancel && is(Protocol::Grpc)));
+}
+
 bool Evidence::may_have_half_closed(Time time) const {
   return request.half_closes && time >= call.upload.ended_at + kHalfCloseTime;
 }
@@ -110,7 +121,7 @@ std::size_t Evidence::competitors() const {
 }
 
 double Evidence::retry_budget_min(Time time) const {
-  double budget = 10 - static_cast<double>(record.retries_granted);
+  double budget = 10 - static_cast<double>(record.counts.retries);
   for (const Call& other : record.history.calls) {
     if (!other.arrivals.empty() && other.arrivals.front().at <= time) budget += 0.2;
     if (settings.hedge_after != Duration{}) budget -= 1;
@@ -121,6 +132,8 @@ double Evidence::retry_budget_min(Time time) const {
 // ---- timeouts ----
 
 Time Evidence::deadline() const {
+  const bool overrides = settings.allows_overrides && request.timeout != Duration{} && !is(Protocol::Grpc);
+  if (overrides) return request.start + request.timeout;
   Duration timeout = kNoTime;
   for (const Duration limit : {settings.timeout, request.timeout})
     if (limit != Duration{}) timeout = std::min(timeout, limit);
@@ -166,6 +179,13 @@ bool Evidence::may_have_idled(Duration limit, Time time) const {
     const bool may_be_unread = !is_small() && active <= call.upload.ended_at;
     return !may_be_unread && active > time - limit + slack && active < time - slack;
   });
+}
+
+// Another agent sees only its own attempt.
+bool Evidence::instance_may_have_idled(Time time) const {
+  const Duration limit = settings.instance_idle_timeout;
+  if (may_be_hedged()) return limit != Duration{} && time >= request.start + limit;
+  return may_have_idled(limit, time);
 }
 
 }  // namespace mesh::proxy_sim

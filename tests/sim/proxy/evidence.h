@@ -18,7 +18,7 @@ inline constexpr Duration kHalfCloseTime = milliseconds(700);
 struct Record {
   const Scenario& scenario;
   const History& history;
-  std::size_t retries_granted = 0;  // according to the source's metrics
+  SourceCounts counts;
 };
 
 class Evidence {
@@ -33,6 +33,7 @@ class Evidence {
   [[nodiscard]] bool met_network_trouble() const;
   // An application ended a connection that the call may have used, for no fault of the call.
   [[nodiscard]] bool met_closing() const { return closings_ != 0; }
+  [[nodiscard]] bool met_only(Trouble::Kind kind) const;
   // Only its own replies and the settings decide what happens to it.
   [[nodiscard]] bool is_calm() const { return troubles_.empty() && !met_closing(); }
   // Whether the source has an attempt left for an instance that has no trouble and has not seen the request.
@@ -45,6 +46,9 @@ class Evidence {
     return is(Protocol::Grpc) ? kGrpcReplayBytes : kReplayBytes;
   }
   [[nodiscard]] bool is_replayable() const;
+  [[nodiscard]] std::uint32_t retries() const {
+    return settings.allows_overrides ? request.retries.value_or(settings.retries) : settings.retries;
+  }
   // Flow control cannot delay it.
   [[nodiscard]] bool is_small() const { return request.body.size() <= 32 * 1024; }
   [[nodiscard]] bool is_too_large() const;
@@ -53,6 +57,8 @@ class Evidence {
   }
   [[nodiscard]] bool may_be_hedged() const;
   [[nodiscard]] bool has_retry_status(const Arrival& arrival) const;
+  // Its reset code means that any instance would reject the request.
+  [[nodiscard]] bool objects_to_request(const Arrival& arrival) const;
   // Whether the client's half-close may have been passed on by then.
   [[nodiscard]] bool may_have_half_closed(Time time) const;
   // When the filters have let its first attempt through, at the latest.
@@ -73,6 +79,11 @@ class Evidence {
   [[nodiscard]] bool try_may_have_timed_out(const Arrival& arrival, Time time) const;
   [[nodiscard]] bool instance_may_have_timed_out(const Arrival& arrival, Time time) const;
   [[nodiscard]] bool may_have_idled(Duration limit, Time time) const;
+  [[nodiscard]] bool instance_may_have_idled(Time time) const;
+  // The try timeout is so short that an attempt may end before it reaches an application.
+  [[nodiscard]] bool may_have_unseen_attempts() const {
+    return settings.try_timeout != Duration{} && settings.try_timeout <= slack + request.authorizer_delay;
+  }
 
   const Record& record;
   const Scenario& scenario;

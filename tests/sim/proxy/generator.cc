@@ -28,7 +28,7 @@ struct Frequencies {
   std::size_t expect = 0;
   std::size_t abort = 0;
   std::size_t half_close = 0;
-  std::size_t timeout_header = 0;
+  std::size_t override = 0;  // of the timeout or the retries, in a header
 };
 
 class Generator {
@@ -69,6 +69,9 @@ class Generator {
   void failing_instances();
   void refusing_instance();
   void slow_accept();
+  void silent_instance();
+  void early_responses();
+  void crowded_limits();
   void sticky_users();
   void retry_storm();
   void flood();
@@ -97,7 +100,13 @@ Scenario Generator::generate() {
     retry_storm();
   else if (theme < 16)
     flood();
-  else if (theme < 40 && !is(Tcp))
+  else if (theme < 24)
+    silent_instance();
+  else if (theme < 29 && !is(Tcp))
+    early_responses();
+  else if (theme < 33)
+    crowded_limits();
+  else if (theme < 56 && !is(Tcp))
     failing_instances();
   else
     mixed();
@@ -133,11 +142,12 @@ void Generator::failing_instances() {
 }
 
 void Generator::refusing_instance() {
-  choose_topology(one_of({2, 2, 3, 4}));
+  choose_topology(one_of({1, 2, 2, 2, 3, 4}));
   often_.large_upload = 40;
   often_.pause = one_of({0, 30});
   add_trouble(Kind::Refuses, {});
-  if (percent(30)) add_trouble(Kind::Refuses, {});
+  while (percent(40)) add_trouble(Kind::Refuses, {});
+  if (!is(Protocol::Tcp) && percent(40)) out_.settings.retries = one_of({1U, 2U, 4U});
   add_requests(one_of({1, 2, 3}), millis(1, 1000));
 }
 
@@ -154,6 +164,41 @@ void Generator::slow_accept() {
   }
   if (out_.instances[0] != 0 && percent(50))
     out_.troubles.push_back({Kind::Gap, out_.instances[0], {millis(800, 1000), millis(1300, 1800)}});
+}
+
+// Requests are under way, or arrive on open connections, when an instance or its host stops responding.
+void Generator::silent_instance() {
+  choose_topology(one_of({1, 2, 2, 3}));
+  often_.slow_reply = 40;
+  often_.half_close = one_of({0, 0, 0, 50});
+  if (percent(50)) choose_timeouts();
+  if (percent(15)) out_.settings.instance_connect_timeout = some_timeout();
+  if (percent(15) && !is(Protocol::Tcp)) out_.settings.pending_max = 1;
+  const Kind kind = one_of({Kind::Gap, Kind::Gap, Kind::Lost, Kind::Cut, Kind::QueueFull, Kind::QueueFull});
+  add_trouble(kind, kind == Kind::QueueFull ? Time{} : millis(200, 400));
+  add_requests(one_of({1, 2}), milliseconds(100));
+  add_requests(one_of({1, 2}), one_of({milliseconds(1000), milliseconds(9000)}));
+}
+
+void Generator::early_responses() {
+  choose_topology(one_of({1, 1, 2}));
+  choose_frequencies();
+  often_.early_reply = 90;
+  often_.pause = 70;
+  often_.error = one_of({0, 50});
+  if (percent(30)) choose_timeouts();
+  if (percent(20)) choose_limits_and_filters();
+  add_requests(one_of({1, 2}), millis(1, 3000));
+}
+
+// Later requests need the slots that earlier ones have had, however those ended.
+void Generator::crowded_limits() {
+  choose_topology(one_of({1, 1, 2}));
+  choose_frequencies();
+  often_.slow_reply = 60;
+  if (percent(50)) choose_timeouts();
+  *one_of({&out_.settings.requests_max, &out_.settings.instance_connections_max}) = one_of({1U, 1U, 2U});
+  add_requests(one_of({3, 4}), millis(100, 3000));
 }
 
 // The first requests show where each user belongs. Then one instance fails for long enough to get trials.
@@ -177,7 +222,8 @@ void Generator::retry_storm() {
   choose_topology(one_of({1, 1, 2}));
   out_.settings.retries = one_of({2U, 3U, 5U});
   if (out_.instances.size() > 1 && percent(50)) out_.settings.hedge_after = millis(20, 50);
-  add_requests(rng_.between(8, 14), one_of({millis(1, 50), millis(500, 2500)}));
+  add_requests(out_.settings.hedge_after != Duration{} ? 16 : rng_.between(6, 11),
+               one_of({millis(1, 50), millis(500, 2500)}));
   for (Request& request : out_.requests) {
     request.has_idempotency_key = true;
     request.replies.assign(1, Reply{.status = is(Protocol::Grpc) ? 200 : 503, .has_body = false, .body = {}});
@@ -221,7 +267,7 @@ Duration Generator::some_delay() {
 
 void Generator::choose_topology(std::size_t instances) {
   for (; instances > 0; --instances) {
-    const std::size_t host = percent(25) ? 0 : rng_.between(1, std::min<std::size_t>(out_.hosts, 3));
+    const std::size_t host = percent(25) ? 0 : rng_.between(1, std::min(out_.hosts, kHostsMax - 1));
     out_.instances.push_back(host);
     out_.hosts = std::max(out_.hosts, host + 1);
   }
@@ -241,7 +287,7 @@ void Generator::choose_frequencies() {
             .expect = sometimes(12),
             .abort = sometimes(15),
             .half_close = sometimes(10),
-            .timeout_header = sometimes(12)};
+            .override = sometimes(18)};
 }
 
 void Generator::choose_timeouts() {
@@ -256,6 +302,7 @@ void Generator::choose_timeouts() {
   if (percent(40)) settings.retries = one_of({1U, 2U, 3U});
   if (percent(20)) settings.retry_on = {500, 429, 8};
   if (percent(10)) settings.hedge_after = millis(20, 1000);
+  settings.allows_overrides = percent(25);
 }
 
 void Generator::choose_limits_and_filters() {
@@ -304,7 +351,8 @@ Request Generator::make_request(Time start) {
   if (request.has_body) request.body = make_body(some_size(percent(often_.large_upload)));
   if (is(Protocol::Grpc)) request.body.has_trailers = false;
   request.expects_continue = http && request.body.size() != 0 && percent(often_.expect);
-  if (!is(Protocol::Tcp) && percent(often_.timeout_header)) request.timeout = some_timeout();
+  if (!is(Protocol::Tcp) && percent(often_.override)) request.timeout = some_timeout();
+  if (!is(Protocol::Tcp) && percent(often_.override / 2)) request.retries = one_of({0U, 1U, 3U});
   if (out_.settings.sticky) request.user = static_cast<int>(rng_.between(1, 3));
   if (percent(often_.slow_reader)) request.read_pause = some_delay();
   request.half_closes = http && !request.http2 && percent(often_.half_close);
@@ -329,6 +377,8 @@ Reply Generator::make_reply(const Request& request) {
   reply.has_body = is(Protocol::Grpc) || is(Protocol::Tcp) || percent(85);
   reply.body = make_body(reply.has_body ? some_size(percent(often_.large_response)) : 0);
   reply.closes = !is(Protocol::Tcp) && percent(reply.after_bytes == Reply::kWholeRequest ? 10 : 30);
+  if (reply.after_bytes != Reply::kWholeRequest && !reply.closes && !is(Protocol::Tcp) && percent(30))
+    reply.drops_upload_after = millis(1, 300);
   make_failure(reply);
   return reply;
 }
@@ -351,7 +401,8 @@ void Generator::make_failure(Reply& reply) {
     reply.grpc_status = one_of({14, 14, 14, 8, 13, 5});
     reply.has_body = percent(20);
   } else if (!is(Protocol::Tcp) && !is(Protocol::Grpc) && percent(often_.error)) {
-    reply.status = one_of({503, 503, 502, 504, 500, 429, 404});
+    reply.status = one_of({503, 503, 502, 504, 500, 501, 429, 404});
+    reply.forges_reason = percent(15);
   }
 }
 

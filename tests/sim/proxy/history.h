@@ -31,6 +31,7 @@ struct Arrival {
   std::size_t received = 0;
   Time request_ended_at = kNoTime;
   Time continued_at = kNoTime;  // 100 Continue
+  Time half_closed_at = kNoTime;
   Time responded_at = kNoTime;
   Transfer response{};
   Time broken_at = kNoTime;  // by the application, as the reply says
@@ -61,6 +62,7 @@ struct Call {
   End end = End::None;  // of the response
   Time ended_at = kNoTime;
   std::optional<ResetCode> reset_code{};
+  bool upload_broken = false;     // by the agent, after a complete response
   bool upload_abandoned = false;  // by the client, also after a complete response
   Time left_at = kNoTime;         // the client has nothing more to do
 
@@ -71,6 +73,7 @@ struct Call {
   std::vector<Time> application_activity{};
   std::deque<Arrival> arrivals{};
   std::deque<Arrival> mirrored{};
+  std::deque<Arrival> queries{};  // at the authorizer
 };
 
 // An application ended a connection that other requests may have been using.
@@ -78,6 +81,13 @@ struct Closing {
   std::size_t instance = 0;
   Time at{};
   const Call* culprit = nullptr;
+};
+
+// From the source agent's metrics.
+struct SourceCounts {
+  std::size_t requests = 0;
+  std::size_t retries = 0;
+  std::size_t failed_attempts = 0;
 };
 
 struct History {

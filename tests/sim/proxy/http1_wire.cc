@@ -243,7 +243,8 @@ void Http1Wire::finish_if_complete() {
 // A server continues to respond to a client that has half-closed its connection after the request.
 void Http1Wire::on_input_end() {
   if (state_ == State::Body && framing_ == Framing::UntilEnd) return on_message_end();
-  if (current == nullptr || !current->input_ended || !on_request_) close();
+  if (current == nullptr || !current->input_ended || !on_request_) return close();
+  current->observer->on_half_close();
 }
 
 void Http1Wire::break_exchanges() {

@@ -9,8 +9,8 @@ namespace {
 
 constexpr auto kInvariantNames = std::to_array<std::string_view>(
     {"completion", "integrity", "backpressure", "repetition", "retry", "budget", "deadline", "progress",
-     "cause", "refusal", "stickiness", "policy", "limit", "leak"});
-static_assert(kInvariantNames.size() == static_cast<std::size_t>(Invariant::Leak) + 1);
+     "cause", "refusal", "stickiness", "policy", "limit", "leak", "accounting"});
+static_assert(kInvariantNames.size() == static_cast<std::size_t>(Invariant::Accounting) + 1);
 
 std::bitset<kInvariantNames.size()> ignored_invariants;
 

@@ -26,6 +26,7 @@ enum class Invariant : std::uint8_t {
   Policy,
   Limit,
   Leak,
+  Accounting,
 };
 
 // For --ignore. False if no invariant has this name.

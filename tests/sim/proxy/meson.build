@@ -1,10 +1,14 @@
+# What does not touch the proxy is optimized in every build, so that seeds stay cheap.
+proxy_sim_lib = static_library('proxy_sim_parts',
+  'application.cc', 'body.cc', 'check_attempts.cc', 'check_failures.cc', 'check_metrics.cc', 'check_timing.cc', 'checker.cc',
+  'client.cc', 'evidence.cc', 'generator.cc', 'http1_wire.cc', 'http2_wire.cc', 'invariant.cc', 'kernel.cc', 'network.cc',
+  'run.cc', 'scenario.cc', 'wire.cc', '../outcome.cc',
+  include_directories: root, override_options: always_optimized, implicit_include_directories: false, cpp_pch: base_pch,
+  dependencies: [base, nghttp2])
 # handshake.cc and system_calls.cc replace definitions in libraries, so they belong to the program.
-proxy_sim = executable('proxy_sim',
-  'agents.cc', 'application.cc', 'body.cc', 'check_attempts.cc', 'check_failures.cc', 'check_timing.cc', 'checker.cc',
-  'client.cc', 'evidence.cc', 'generator.cc', 'handshake.cc', 'http1_wire.cc', 'http2_wire.cc', 'invariant.cc', 'kernel.cc',
-  'main.cc', 'network.cc', 'run.cc', 'scenario.cc', 'snapshots.cc', 'system_calls.cc', 'wire.cc', '../outcome.cc',
-  include_directories: root, implicit_include_directories: false, cpp_pch: pch,
-  dependencies: [agent_proxy, nghttp2, liburing, dependency('dl'), shared_pch])
+proxy_sim = executable('proxy_sim', 'agents.cc', 'handshake.cc', 'main.cc', 'snapshots.cc', 'system_calls.cc',
+  include_directories: root, implicit_include_directories: false, cpp_pch: pch, link_with: proxy_sim_lib,
+  dependencies: [agent_proxy, liburing, dependency('dl'), shared_pch])
 
 # A seed takes about 6 ms unoptimized.
 test('sim_proxy', proxy_sim, args: ['--stop-at-failure', '--seeds', '4000'], suite: 'sim', timeout: 300)

@@ -127,8 +127,8 @@ void Socket::send_packet(Clock::Action on_arrival) {
 }
 
 void Socket::on_data(std::size_t arrived, bool fin) {
-  if (state_ == State::Reset) return;
-  if (closed_ && arrived != peer_->arrived_) return send_reset();
+  if (state_ == State::Reset && peer_->state_ == State::Reset) return;
+  if (state_ == State::Reset || (closed_ && arrived != peer_->arrived_)) return send_reset();
   peer_->arrived_ = arrived;
   fin_received_ = fin;
   wake();

@@ -105,7 +105,7 @@ void Run::check_resources(bool connections) const {
 RunReport Run::execute() {
   agents_.run(kRunTimeMax);
   settle();
-  check_history({scenario_, history_, agents_.metric("meshd_proxy_http_retries_total", "yes")});
+  check_history({scenario_, history_, agents_.counts()});
   check_resources(false);
   client_.close_connections();
   if (!agents_.drain_all(kDrainTimeMax))

@@ -55,6 +55,8 @@ std::string describe_reply(const Reply& reply) {
       .add(reply.status != 0 && reply.has_body, describe_body(reply.body))
       .add(reply.ending != Reply::Ending::Complete, kEndings[static_cast<std::size_t>(reply.ending)])
       .add(reply.ending == Reply::Ending::ResetStream, fmt::format("code {}", static_cast<int>(reply.code)))
+      .add(reply.forges_reason, "forges a reason")
+      .add_time("drops the upload after", reply.drops_upload_after)
       .add(reply.closes, "closes")
       .text();
 }
@@ -66,6 +68,7 @@ std::string describe_request(const Request& request, std::size_t id) {
       .add(request.expects_continue, "Expect")
       .add(request.has_body, describe_body(request.body))
       .add_time("timeout", request.timeout)
+      .add(request.retries.has_value(), fmt::format("{} retries", request.retries.value_or(0)))
       .add_count("user", request.user)
       .add_time("reads after", request.read_pause)
       .add(request.half_closes, "half-closes")
@@ -81,6 +84,7 @@ std::string describe_settings(const Settings& settings) {
       .add_time("try timeout", settings.try_timeout)
       .add_time("idle timeout", settings.idle_timeout)
       .add_time("hedge after", settings.hedge_after)
+      .add(settings.allows_overrides, "overrides")
       .add(settings.sticky, "sticky")
       .add_count("max requests", settings.requests_max)
       .add_count("max pending", settings.pending_max)

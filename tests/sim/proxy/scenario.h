@@ -11,6 +11,8 @@
 
 namespace mesh::proxy_sim {
 
+inline constexpr std::size_t kHostsMax = 4;
+
 enum class Protocol : std::uint8_t { Http1, Http2, Grpc, Tcp };
 
 struct Body {
@@ -41,7 +43,9 @@ struct Reply {
   bool has_body = true;
   Body body;
   Ending ending = Ending::Complete;
-  ResetCode code = ResetCode::Internal;  // of ResetStream
+  ResetCode code = ResetCode::Internal;   // of ResetStream
+  bool forges_reason = false;             // claims that the request has reached no application
+  Duration drops_upload_after = kNoTime;  // from the end of an early response to a reset
   bool closes = false;  // declines the rest of the request, and closes an HTTP/1.1 connection
 };
 
@@ -53,8 +57,9 @@ struct Request {
   bool expects_continue = false;
   bool has_body = false;
   Body body;
-  Duration timeout{};  // in a header
-  int user = 0;        // what sticky sessions hash
+  Duration timeout{};                    // in a header
+  std::optional<std::uint32_t> retries;  // likewise
+  int user = 0;                          // what sticky sessions hash
   Duration read_pause{};
   bool half_closes = false;
   Duration abort_after = kNoTime;
@@ -98,6 +103,7 @@ struct Settings {
   std::uint32_t retries = 0;
   std::vector<std::uint32_t> retry_on{502, 503, 504, 14};
   Duration hedge_after{};
+  bool allows_overrides = false;
   bool sticky = false;
   // The circuit breaker:
   std::uint32_t requests_max = 0;  // or connections, for TCP

@@ -14,7 +14,6 @@ namespace {
 
 using proxy::table_of;
 
-constexpr std::size_t kHostsMax = 4;
 constexpr const char* kTrustDomain = "5ad1e7c2-6a1c-4c0e-9a3e-0d6f0f1f8a01.mesh";
 constexpr const char* kDatacenter = "dc1";
 
@@ -191,7 +190,8 @@ std::shared_ptr<const proxy::EndpointTable> endpoints(const Scenario& scenario, 
                           .try_timeout = settings.try_timeout,
                           .retries = settings.retries,
                           .hedge = {.after = settings.hedge_after},
-                          .idle_timeout = settings.idle_timeout};
+                          .idle_timeout = settings.idle_timeout,
+                          .allow_overrides = settings.allows_overrides};
   for (const std::uint32_t status : settings.retry_on) http.retry_on.push_back(status);
   proxy::ServiceEndpoints api = service(scenario, "api", std::move(list));
   api.http = shared(std::move(http));

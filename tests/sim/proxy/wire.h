@@ -43,6 +43,8 @@ class Exchange {
     virtual void on_end(const Fields& trailers) = 0;
     // Everything that was given to the exchange is on its way.
     virtual void on_sent() = 0;
+    // Server: the client has ended its side of the connection after the request.
+    virtual void on_half_close() {}
     // Before both directions were complete. Without a code, the connection has ended.
     virtual void on_broken(std::optional<ResetCode> code) = 0;
   };
