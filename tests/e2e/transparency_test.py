@@ -3,7 +3,7 @@
 
     transparency_test.py BUILD-FOLDER [STEP...]
 
-differential_test.py searches for more faults of these kinds.
+differential_test.py searches for more faults of these kinds, and tests/sim/proxy for orderings of events.
 """
 
 import contextlib
@@ -24,7 +24,6 @@ PATIENCE = 30
 # The proxy should need about a second. This leaves room for a busy machine, and still detects a 10 s timer.
 DEPARTURE_SECONDS_MAX = 7
 GATEWAY_PORTS = {"near": 8100, "far": 8101}
-UPLOAD = bytes(range(256)) * 8192
 SERVICES = [
     Service("plain", listener={"trusted_proxies": ["127.0.0.0/8"]}),
     Service("pair", instances=2),
@@ -93,10 +92,9 @@ class Transparency:
                   self.login_closes_with_its_client, self.login_is_not_hedged_or_mirrored,
                   self.forwarded_agrees_with_a_trusted_proxy, self.encoded_slashes, self.repeated_slashes,
                   self.escaped_delimiters, self.parameters_and_backslashes, self.ambiguous_paths_are_denied,
-                  self.large_headers, self.untidy_responses, self.upload_continues_after_the_response,
-                  self.uploader_receives_an_early_rejection, self.upgrade_with_a_body,
-                  self.application_sees_the_client_leave, self.half_closed_client_gets_its_response,
-                  self.reason_phrase, self.many_informational_responses]
+                  self.large_headers, self.untidy_responses, self.uploader_receives_an_early_rejection,
+                  self.upgrade_with_a_body, self.application_sees_the_client_leave, self.reason_phrase,
+                  self.many_informational_responses]
         selected = [check for check in checks if check.__name__ in sys.argv[2:] or not sys.argv[2:]]
         return [self.start_mesh, *itertools.starmap(self.at, itertools.product(selected, PLACES))]
 
@@ -266,31 +264,6 @@ class Transparency:
         got = fetch("Content-Length: 2\r\nContent-Length: 3\r\n\r\nok")
         expect(got.status == 502, f"conflicting lengths gave {got}")
 
-    def upload_after(self, early, version):
-        """Sends nearly all of the body after the complete response has arrived."""
-        bodies = queue.SimpleQueue()
-
-        def application(stream):
-            try:
-                read_body(send_message(stream, early))
-            finally:
-                bodies.put(stream.received.body)
-        self.application = application
-        with self.connect("plain", version) as client:
-            stream = client.open()
-            stream.send_head(request("/", ("Content-Length", str(len(UPLOAD))), method="POST"))
-            stream.send_data(UPLOAD[:1000])
-            got = read_response(stream)
-            expect(got.status == early.status and got.is_persistent(), f"HTTP/{version} got {got}")
-            stream.send_data(UPLOAD[1000:])
-            stream.send_end()
-            body = take(bodies, "the end of the upload")
-            expect(body == UPLOAD, f"{len(body)} of {len(UPLOAD)} bytes arrived over HTTP/{version}")
-
-    def upload_continues_after_the_response(self):
-        for version, early in itertools.product(("1.1", "2"), (response("stored"), response(status=202))):
-            self.upload_after(early, version)
-
     def uploader_receives_an_early_rejection(self):
         """Like Python's http.client, the client reads only after its upload, which takes 4 s."""
         self.application = lambda stream: read_body(send_message(stream, response(status=413)))
@@ -298,7 +271,7 @@ class Transparency:
             stream = client.open()
             stream.send_head(request("/", ("Content-Length", str(40 * 4096)), method="POST"))
             for _ in range(40):
-                stream.send_data(UPLOAD[:4096])
+                stream.send_data(bytes(4096))
                 time.sleep(0.1)
             got = read_response(stream)
         expect(got.status == 413, f"the client got {got}")
@@ -327,7 +300,7 @@ class Transparency:
             echoed = stream.read_raw()
         expect(echoed == b"{}input", f"the application received {echoed}")
 
-    def respond_after_the_end_of_input(self):
+    def application_sees_the_client_leave(self):
         requests, ends = queue.SimpleQueue(), queue.SimpleQueue()
 
         def application(stream):
@@ -336,24 +309,11 @@ class Transparency:
             ends.put(stream)
             send_message(stream, response("late"))
         self.application = application
-        return requests, ends
-
-    def application_sees_the_client_leave(self):
         for version in ("1.1", "2"):
-            requests, ends = self.respond_after_the_end_of_input()
             with self.connect("plain", version) as client:
                 send_message(client.open(), request())
                 take(requests, "the request")
             take(ends, f"the end of an HTTP/{version} client's stream", DEPARTURE_SECONDS_MAX)
-
-    def half_closed_client_gets_its_response(self):
-        requests, ends = self.respond_after_the_end_of_input()
-        with self.connect("plain") as client:
-            stream = send_message(client.open(), request())
-            take(requests, "the request")
-            stream.half_close()
-            take(ends, "the end of the client's stream", DEPARTURE_SECONDS_MAX)
-            expect_body(read_response(stream), "late", "a half-closed client")
 
     def reason_phrase(self):
         for status, reason in ((400, "File already exists"), (599, "Try another shard"), (200, "")):
