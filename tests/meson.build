@@ -212,7 +212,7 @@ foreach name, spec : {
   'gaps': {'cases': ['gap', 'long-gap', 'peer-gap', 'long-peer-gap'], 'full': true},
   'ingress': {'cases': ['ingress-clients'], 'full': true},
   'memory': {'cases': ['slow-readers', 'limited-memory'], 'full': true, 'alone': true},
-  'programs': {'cases': ['frozen-grpc', 'blocked-uploads', 'blocked-http2-uploads'],
+  'programs': {'cases': ['frozen-grpc', 'refused-uploads', 'blocked-uploads', 'blocked-http2-uploads'],
     'needs': needs_link + ['[networks]'], 'full': true},
   'streams': {'cases': ['event-streams'], 'full': true, 'alone': true},
   'waits': {'cases': ['late-calls', 'full-queue'], 'full': true, 'alone': true},

@@ -8,6 +8,7 @@ Each case gets a new mesh. CASES lists them.
 
 import asyncio
 import contextlib
+import itertools
 import json
 import re
 import signal
@@ -20,7 +21,7 @@ from differential.episodes import PROTOCOLS, Trouble
 from harness import PYTHON, Failed, expect, wait_until
 from mesh import run_steps
 from networks.calls import Call, Client, Target, finish_call, start_call
-from networks.testbed import INGRESS_PORT, PATIENCE, SERVICES, Testbed, paused
+from networks.testbed import INGRESS_PORT, PATIENCE, SERVICES, Testbed, define, paused
 from networks.wire import PATTERN
 from process_log import sanitizer_of
 from programs import find
@@ -126,6 +127,65 @@ class FrozenGrpc(Case):
                 expect(status.startswith("UNAVAILABLE"), f"the {path} stream ended with {status}")
                 seconds.append(f"{path}: {time.monotonic() - began:.1f} s")
         return ", ".join(seconds)
+
+
+class RefusedUploads(Case):
+    """Each service has two remote instances without a health check, so a stopped one still gets calls."""
+
+    ports = {"posts": (OWN_PORT, OWN_PORT + 1), "streams": (OWN_PORT + 2, OWN_PORT + 3)}
+
+    def steps(self):
+        return [self.start_mesh, self.a_stopped_instance_fails_no_post,
+                self.a_stopped_instance_fails_no_grpc_stream]
+
+    def start_mesh(self):
+        bed = self.bed
+        instances = [{**define(name, protocol, port), "id": f"{name}-{port}"}
+                     for name, protocol in (("posts", "http"), ("streams", "grpc"))
+                     for port in self.ports[name]]
+        bed.destination.add_service_file("pairs", json.dumps({"services": instances}))
+        self.servers = {port: bed.start_application(f"posts-{port}", ("http", port))
+                        for port in self.ports["posts"]}
+        for port in self.ports["streams"]:
+            command = [PYTHON, GRPC_STREAM, "serve", str(port)]
+            self.servers[port] = bed.destination.host.start(command, f"streams-{port}")
+        for server in self.servers.values():
+            server.read_ready_line(30)
+        super().start_mesh()
+        for name in self.ports:
+            bed.resolve(name)
+            wait_until(f"both instances of {name}",
+                       lambda: len(bed.caller.http.json(f"/v1/health/service/{name}?passing")) == 2, PATIENCE)
+        bed.link.set(round_trip=0.03)  # so that much of a body is sent before the refusal arrives
+
+    def refusals(self):
+        metrics = self.bed.destination.http.call("GET", "/metrics")[2].decode()
+        pattern = r'^meshd_proxy_http_failures_total{.*"CONNECT_REFUSED".*} (\S+)$'
+        return sum(map(float, re.findall(pattern, metrics, re.M)))
+
+    def upload_beside_a_stopped_instance(self, service, upload):
+        upload()  # opens the connections and their windows
+        before = self.refusals()
+        self.servers[self.ports[service][0]].stop(signal.SIGKILL)
+
+        def refused():
+            upload()
+            return self.refusals() - before
+        return f"refused connections: {wait_until('a call to the stopped instance', refused, PATIENCE):g}"
+
+    def a_stopped_instance_fails_no_post(self):
+        body = Path(self.bed.caller.host.path("body"))
+        body.write_bytes(bytes(itertools.islice(itertools.cycle(PATTERN), 300_000)))
+
+        def upload():
+            heads = self.bed.caller.curl("http://posts.mesh/?[1-8]", "--data-binary", f"@{body}", "--include",
+                                         check=False)[1]
+            expect(heads.count("received: 300000") == 8, heads)
+        return self.upload_beside_a_stopped_instance("posts", upload)
+
+    def a_stopped_instance_fails_no_grpc_stream(self):
+        command = [PYTHON, GRPC_STREAM, "upload", f"{self.bed.resolve('streams')}:80"]
+        return self.upload_beside_a_stopped_instance("streams", lambda: self.bed.caller.host.run(command, 60))
 
 
 class SlowReaders(Case):
@@ -304,7 +364,7 @@ class BlockedHttp2Uploads(BlockedUploads):
 
 
 CASES = {"gap": Gap, "long-gap": LongGap, "peer-gap": PeerGap, "long-peer-gap": LongPeerGap,
-         "late-calls": LateCalls, "full-queue": FullQueue,
+         "late-calls": LateCalls, "full-queue": FullQueue, "refused-uploads": RefusedUploads,
          "frozen-grpc": FrozenGrpc, "slow-readers": SlowReaders, "limited-memory": LimitedMemory,
          "event-streams": EventStreams, "watches": Watches, "blocked-uploads": BlockedUploads,
          "blocked-http2-uploads": BlockedHttp2Uploads, "ingress-clients": IngressClients}

@@ -78,10 +78,7 @@ class Testbed:
         edge = {"name": "edge", "ingress": [{"bind": f"0.0.0.0:{INGRESS_PORT}", "service": "http1"}]}
         definitions = [edge, *(define(name, *rest) for name, rest in self.services.items())]
         self.destination.add_service_file("services", json.dumps({"services": definitions}))
-        ports = [f"{protocol}:{port}:{self.backlog}" for protocol, port in SERVICES.values()]
-        self.application = self.destination.host.start(
-            [PYTHON, "-B", "-m", "networks.application", *ports], "application", stdin=subprocess.PIPE,
-            env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[1])})
+        self.application = self.start_application("application", *SERVICES.values())
         self.server.be_first("allow")
         self.destination.enter(self.server)
         if self.wan:
@@ -94,6 +91,13 @@ class Testbed:
             self.direct[name] = Target(*self.direct_address(port), protocol == "http2")
             self.mesh[name] = Target(self.resolve(name), 80, protocol == "http2")
         self.await_service()
+
+    def start_application(self, log_name, *listeners):
+        """Runs application.py on the second host. Each listener is (protocol, port)."""
+        ports = [f"{protocol}:{port}:{self.backlog}" for protocol, port in listeners]
+        return self.destination.host.start(
+            [PYTHON, "-B", "-m", "networks.application", *ports], log_name, stdin=subprocess.PIPE,
+            env={**os.environ, "PYTHONPATH": str(Path(__file__).parents[1])})
 
     def direct_address(self, port):
         if not self.wan:
