@@ -56,10 +56,10 @@ SourceCounts total_counts() {
 }  // namespace
 
 struct Agents::Host {
-  Host(net::Loop& loop, net::HandshakePool& pool, proxy::ProxyMetrics& metrics, std::uint64_t seed)
-      : budgets(proxy::ProxyLimits(), 1, seed),
-        worker(loop, {proxy::ProxyLimits(), seed}, {.primary = true, .reserved_paths = {}}, pool, proof,
-               budgets, metrics) {}
+  Host(net::Loop& loop, net::HandshakePool& pool, proxy::ProxyMetrics& metrics,
+       const proxy::WorkerOptions& options)
+      : budgets(options.limits, 1, options.seed),
+        worker(loop, options, {.primary = true, .reserved_paths = {}}, pool, proof, budgets, metrics) {}
 
   ClientProof proof;
   proxy::SharedBudgets budgets;
@@ -81,8 +81,10 @@ Agents::Agents(const World& world) : world_(world), parts_(std::make_unique<Part
   const Scenario& scenario = world.scenario;
   if (scenario.batches_sends) CHECK(parts_->loop.batch_sends().ok());
   for (std::size_t number = 0; number < scenario.hosts; ++number) {
-    Host& host = *parts_->hosts.emplace_back(std::make_unique<Host>(
-        parts_->loop, parts_->pool, metrics_of(number).families, world.network.rng.next()));
+    proxy::WorkerOptions options{.limits = {}, .seed = world.network.rng.next()};
+    if (!scenario.settings.retains_bodies) options.limits.collected_bytes_max = 0;
+    Host& host = *parts_->hosts.emplace_back(
+        std::make_unique<Host>(parts_->loop, parts_->pool, metrics_of(number).families, options));
     if (scenario.settings.collects_bodies)
       host.budgets.api_meter = std::make_shared<proxy::ApiMeter>(metrics_of(number).registry);
     const SocketAddress outbound{kLoopback, static_cast<std::uint16_t>(kOutboundPort + number)};
@@ -146,10 +148,13 @@ std::vector<std::string> Agents::resources_in_use(bool connections) const {
     note(is_taken(*breaker, BreakerKind::Connections), "a connection of the circuit breaker");
     for (std::size_t instance = 0; instance < world_.scenario.instances.size(); ++instance)
       note(is_taken(*budgets.inbound.of(instance_id(instance)), BreakerKind::Connections), "an inbound slot");
-    note(!host.worker.context().collected_bodies().has_room("", proxy::kCollectedBytesMax - 1),
-         "collected bodies");
-    note(budgets.queue->total() != 0, "queued bytes");
-    note(budgets.queue->windows.used != 0, "HTTP/2 windows");
+    proxy::WorkerContext& context = host.worker.context();
+    if (const std::size_t quota = context.limits().collected_bytes_max; quota != 0) {
+      note(!context.collected_bodies().has_room("", quota - 1), "the quota of collected bodies");
+      note(!context.retained_bodies().has_room("", quota / 2 - 1), "the quota of retained bodies");
+    }
+    note(budgets.queue->total() != 0, "the buffer budget");
+    note(budgets.queue->windows.used != 0, "the budget of HTTP/2 windows");
     model::OpenCalls calls;
     for (const proxy::Connection* connection : host.worker.connections().all())
       connection->add_open_calls(calls);

@@ -71,6 +71,8 @@ class Application::Handler final : Exchange::Observer {
       exchange_.set_paused(true);
       clock_.after(reply().read_pause, [this] { exchange_.set_paused(false); });
     }
+    if (reply().ends_at_deadline && arrival_->time_left)
+      clock_.after(*arrival_->time_left - milliseconds(2), [this] { break_off(); });
     if (reply().after_bytes == 0) start_reply();
   }
 
@@ -183,6 +185,8 @@ class Application::Handler final : Exchange::Observer {
 
   void break_off() {
     using enum Reply::Ending;
+    if (is_over()) return;
+    if (sender_) sender_->stop();
     note("is {} by the application", arrival_->was_refused() ? "refused" : "broken off");
     arrival_->broken_at = clock_.now();
     const Reply::Ending ending = reply().ending;

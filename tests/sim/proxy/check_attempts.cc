@@ -10,6 +10,7 @@ namespace {
 using Ending = Reply::Ending;
 
 constexpr Duration kFirstBackoff = milliseconds(25);
+constexpr Duration kParkingTime = seconds(5);  // a GET on a parked connection may arrive twice
 
 // When the attempt ceased to wait for a response.
 Time wait_ended(const Arrival& arrival) {
@@ -46,7 +47,10 @@ void check_copies(const Evidence& seen) {
     if (seen.is(Protocol::Grpc) && seen.has_retry_status(arrival)) ++unprocessed;
   }
   if (seen.request.is_idempotent() && may_lose_connection) ++free;
-  if (seen.request.method == "GET" && seen.met_network_trouble()) free += seen.scenario.instances.size();
+  if (seen.request.method == "GET" && seen.met_network_trouble()) {
+    if (seen.scenario.instances.size() > 1) free += seen.scenario.instances.size();
+    if (call.arrivals.size() > 1 && call.arrivals[1].at > kParkingTime) ++free;
+  }
   const std::size_t retries = call.arrivals.size() - std::min(free, call.arrivals.size());
   if (!seen.request.is_repeatable() && retries > unprocessed)
     broken(Invariant::Repetition, call, "it is not safe to repeat, but applications got {} copies",
@@ -113,8 +117,11 @@ class AttemptModel {
 
   Step step_after(const Arrival& arrival) {
     const Time ended = wait_ended(arrival);
-    if (seen_.instance_may_have_idled(ended + seen_.slack) ||
-        seen_.may_have_half_closed(ended + seen_.slack) || broke_with_response(seen_, arrival))
+    const Duration idle_timeout = seen_.settings.instance_idle_timeout;
+    const bool may_have_idled =
+        idle_timeout != Duration{} && ended + seen_.slack >= seen_.request.start + idle_timeout;
+    if (may_have_idled || seen_.may_have_half_closed(ended + seen_.slack) || arrival.reply.ends_at_deadline ||
+        broke_with_response(seen_, arrival))
       return {Action::Unknown};
     if (ended == arrival.lost_at) return after_timeout(arrival);
     const Time noticed = ended + seen_.slack;
@@ -123,6 +130,13 @@ class AttemptModel {
     if (broke_before_response(arrival)) return after_breakage(arrival);
     const bool safe = seen_.request.is_repeatable() || seen_.is(Protocol::Grpc);
     return {safe && seen_.has_retry_status(arrival) ? Action::Retry : Action::Stop, {ended, ended}};
+  }
+
+  // Whether the source had forwarded more than it keeps. It takes all that an HTTP/2 client may send.
+  [[nodiscard]] bool had_outgrown_replay(const Arrival& arrival, Time time) const {
+    if (seen_.request.http2 && call_.upload.ended_at + seen_.tick < time) return true;
+    return arrival.received > seen_.replay_limit() &&
+           (arrival.request_ended_at <= time || broke_before_response(arrival));
   }
 
   // Returns false if nothing more can be said.
@@ -138,8 +152,7 @@ class AttemptModel {
     const bool round_is_over = step.action != Action::Repeat &&
                                tried_.size() >= std::min(seen_.scenario.instances.size(), kInstancesTriedMax);
     const bool costs_retry = step.action == Action::Retry || (step.action == Action::Move && round_is_over);
-    const bool outgrew = arrival.received > seen_.replay_limit() && !seen_.is_replayable() &&
-                         arrival.request_ended_at <= step.at.from;
+    const bool outgrew = !seen_.is_replayable() && had_outgrown_replay(arrival, step.at.from);
     if (step.action == Action::Stop || outgrew || (costs_retry && ++retries_ > seen_.retries())) {
       if (next != nullptr)
         broken(Invariant::Repetition, call_, "nothing justifies the copy at {:.6f}", in_seconds(next->at));
@@ -182,7 +195,7 @@ void check_rounds(const Evidence& seen) {
   const Call& call = seen.call;
   if (call.reason != "CONNECT_REFUSED" || !call.arrivals.empty() || !seen.met_only(Trouble::Kind::Refuses))
     return;
-  if (!seen.is_replayable() || seen.request.half_closes || seen.may_have_unseen_attempts()) return;
+  if (!seen.is_movable() || seen.may_have_unseen_attempts()) return;
   const Duration backoffs = kFirstBackoff * ((1 << seen.retries()) - 1);
   const auto attempts = static_cast<std::int64_t>((seen.retries() + 1) * kInstancesTriedMax);
   const Time latest = seen.filtered_at() + backoffs + attempts * (seen.slack + seen.request.authorizer_delay);
@@ -202,6 +215,8 @@ void check_hedge(const Evidence& seen, const Arrival& first) {
                      began.until + seen.settings.hedge_after + seen.slack};
   const bool outlasted = wait_ended(first) > due.until + seen.slack && call.ended_at > due.until;
   const Arrival* const second = call.arrivals.size() > 1 ? &call.arrivals[1] : nullptr;
+  const bool too_large = !seen.is_replayable() && first.request_ended_at < wait_ended(first);
+  if (second != nullptr && too_large) broken(Invariant::Repetition, call, "it is too large to be sent twice");
   if (second != nullptr && second->at + seen.slack < std::min(wait_ended(first), due.from))
     broken(Invariant::Repetition, call, "it was hedged before {:.6f}", in_seconds(due.from));
   if (!outlasted || !seen.is_replayable() || seen.may_have_half_closed(due.until)) return;

@@ -62,6 +62,14 @@ class Causes {
     return &arrival == &call_.arrivals.back() || !seen_.is_calm() || seen_.may_be_hedged();
   }
 
+  // Only then does the source know that no application has the request.
+  [[nodiscard]] bool waits_for_local_instance() const {
+    const Trouble* const full = seen_.met(Kind::QueueFull);
+    return full != nullptr && seen_.troubles().size() == 1 && !seen_.met_closing() &&
+           full->during.from == Time{} && full->during.until > end_ &&
+           seen_.scenario.instances[full->target] == 0 && call_.arrivals.empty();
+  }
+
   void add(bool applies, Failure failure) {
     if (applies) failures_.push_back(failure);
   }
@@ -76,16 +84,20 @@ class Causes {
     instance_idled_ = seen_.instance_may_have_idled(end_);
     const bool idled = instance_idled_ || seen_.may_have_idled(settings_.idle_timeout, end_);
     if (instance_idled_) add_cut_by_destination();
-    add(seen_.deadline_may_have_passed(end_), {"ANSWER_TIMEOUT", 504, kGrpcDeadlineExceeded, true});
-    add(idled, {"IDLE_TIMEOUT", 504, kGrpcDeadlineExceeded, true});
-    timer_fired_ = !failures_.empty();
+    timer_fired_ = idled || seen_.deadline_may_have_passed(end_);
+    const bool is_silent = waits_for_local_instance() && end_ > seen_.filtered_at() + seconds(2) &&
+                           seen_.scenario.instances.size() == 1 && seen_.retries() == 0;
+    add(!is_silent && seen_.deadline_may_have_passed(end_),
+        {"ANSWER_TIMEOUT", 504, kGrpcDeadlineExceeded, true});
+    add(!is_silent && idled, {"IDLE_TIMEOUT", 504, kGrpcDeadlineExceeded, true});
     // The request may not have reached an application.
     const bool delayed = !seen_.is_calm() || seen_.may_have_unseen_attempts();
     const auto expired = [&](Duration limit) {
       return limit != Duration{} && end_ >= call_.upload.ended_at + limit;
     };
     try_expired_ = delayed && expired(settings_.try_timeout);
-    add(try_expired_ || (!seen_.is_calm() && expired(settings_.instance_request_timeout)),
+    const bool may_be_sent = !waits_for_local_instance() || seen_.may_have_unseen_attempts();
+    add((try_expired_ && may_be_sent) || (!seen_.is_calm() && expired(settings_.instance_request_timeout)),
         {"ANSWER_TIMEOUT", 504, kGrpcUnavailable});
     add(try_expired_ && settings_.try_timeout <= seen_.slack, {"HOST_TIMEOUT", 504, kGrpcUnavailable});
     // An HTTP/2 application cannot be half-closed, and an agent waits for no connection for such a client.
@@ -94,11 +106,27 @@ class Causes {
       add_reset(kGrpcUnavailable);
   }
 
+  // The other calls that may have been waiting for a connection.
+  [[nodiscard]] std::size_t count_pending() const {
+    return std::ranges::count_if(seen_.record.history.calls,
+                                 [this](const Call& other) {
+                                   const Evidence its(seen_.record, other);
+                                   const bool is_connected =
+                                       its.is_calm() && other.arrivals.size() == 1 &&
+                                       other.arrivals[0].at + seen_.slack < seen_.request.start &&
+                                       its.retries() == 0 && !its.may_be_hedged() &&
+                                       other.arrivals[0].broken_at == kNoTime;
+                                   return !is_connected && seen_.competes(other);
+                                 }) +
+           (seen_.may_be_hedged() ? 1 : 0);
+  }
+
   void add_rejections() {
     const auto is_reached = [this](std::uint32_t limit) {
       return limit != 0 && seen_.competitors() >= limit;
     };
-    add(is_reached(settings_.requests_max) || is_reached(settings_.pending_max),
+    add(is_reached(settings_.requests_max) ||
+            (settings_.pending_max != 0 && count_pending() >= settings_.pending_max),
         {"UPSTREAM_LIMIT", 503, kGrpcUnavailable});
     const bool repeated = !call_.arrivals.empty() || !seen_.is_calm();  // an earlier attempt may hold a slot
     add(is_reached(settings_.instance_connections_max) ||
@@ -106,7 +134,6 @@ class Causes {
         {"CONNECTION_LIMIT", 503, kGrpcUnavailable});
     add(seen_.is_too_large(), {"MESSAGE_TOO_LARGE", 413, kGrpcResourceExhausted, true});
     add(!seen_.request.authorized, {"DENIED_BY_AUTHORIZER", 403, kGrpcPermissionDenied});
-    add(settings_.collects_bodies && end_ >= seen_.request.start + seconds(30), {"INVALID_REQUEST", 408, 0});
   }
 
   void add_attempt(const Arrival& arrival) {
@@ -117,7 +144,7 @@ class Causes {
       add_reset(kGrpcInternal);
       add_reset(kGrpcUnavailable);
     }
-    if (arrival.broken_at != kNoTime && reply.ending != Reply::Ending::Complete)
+    if (arrival.broken_at != kNoTime && reply.ending != Reply::Ending::Complete && !reply.ends_at_deadline)
       add_reset(reply.ending == Reply::Ending::ResetStream ? grpc_status_of(reply.code) : kGrpcUnavailable);
     add(seen_.try_may_have_timed_out(arrival, end_), {"ANSWER_TIMEOUT", 504, kGrpcUnavailable});
     if (!seen_.instance_may_have_timed_out(arrival, end_)) return;
@@ -221,7 +248,9 @@ void check_refusal(const Evidence& seen, const std::vector<Failure>& matching) {
   const auto is_refusal = [](const Failure& failure) {
     return failure.reason == "CONNECT_REFUSED" || failure.reason == "HOST_UNREACHABLE";
   };
-  if (!seen.call.arrivals.empty() || !seen.has_sound_instance() || seen.met_network_trouble()) return;
+  if (!seen.call.arrivals.empty() || !seen.has_sound_instance() || seen.met_network_trouble() ||
+      !seen.is_movable())
+    return;
   if (std::ranges::all_of(matching, is_refusal))
     broken(Invariant::Refusal, seen.call, "it got {}, although another instance could have taken it",
            describe_outcome(seen.call));
@@ -234,6 +263,9 @@ void check_failures(const Evidence& evidence) {
   if (call.end == Call::End::Aborted ||
       (call.end == Call::End::Complete && call.served_by && !call.grpc_status))
     return;
+  // Clients report INTERNAL for such trailers, but UNAVAILABLE has no reset code.
+  if (call.grpc_status.value_or(kGrpcUnavailable) != kGrpcUnavailable && call.received % kMessageBytes != 0)
+    broken(Invariant::Integrity, call, "gRPC status {} follows a partial message", *call.grpc_status);
   const Causes causes(evidence);
   std::vector<Failure> matching;
   std::vector<std::string> expected;
@@ -243,9 +275,13 @@ void check_failures(const Evidence& evidence) {
                                    evidence.is(Protocol::Grpc) ? failure.grpc_status : failure.status));
   }
   if (!matching.empty()) return check_refusal(evidence, matching);
+  // The client must move a gRPC stream that the source cannot.
   if (call.reset_code == ResetCode::Refused && evidence.met(Kind::QueueFull) &&
-      evidence.scenario.instances.size() > 1)
-    return broken(Invariant::Refusal, call, "it was refused, although it could have waited or moved");
+      evidence.scenario.instances.size() > 1) {
+    if (evidence.is_movable())
+      broken(Invariant::Refusal, call, "it was refused, although it could have waited or moved");
+    return;
+  }
   broken(Invariant::Cause, call, "it got {}, but the history explains only [{}]", describe_outcome(call),
          fmt::join(expected, ", "));
 }

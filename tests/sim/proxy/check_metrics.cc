@@ -30,13 +30,15 @@ bool has_failure_status(const Evidence& seen, const Arrival& arrival) {
 
 // A client's own deadline may be too short for any instance.
 bool may_have_been_slow(const Evidence& seen, const Arrival& arrival) {
-  const Time time = std::min(arrival.over_at(), seen.call.decided_at()) + seen.slack;
+  const Time time = arrival.over_at() + seen.slack;
+  const auto has_passed = [&](Duration limit) {
+    return limit != Duration{} && time >= seen.request.start + limit;
+  };
   const bool is_services =
       seen.deadline() == seen.request.start + seen.settings.timeout || seen.settings.allows_overrides;
   return (is_services && seen.deadline_may_have_passed(time)) || seen.try_may_have_timed_out(arrival, time) ||
-         seen.instance_may_have_timed_out(arrival, time) || seen.instance_may_have_idled(time) ||
-         (seen.settings.idle_timeout != Duration{} &&
-          time >= seen.request.start + seen.settings.idle_timeout);
+         seen.instance_may_have_timed_out(arrival, time) || has_passed(seen.settings.idle_timeout) ||
+         has_passed(seen.settings.instance_idle_timeout);
 }
 
 void count_failed_attempts(const Evidence& seen, Range& failed) {

@@ -9,7 +9,9 @@ using Kind = Trouble::Kind;
 
 constexpr Duration kContinueTime = milliseconds(200);
 constexpr Duration kReturnTime = milliseconds(1200);  // from a full listen queue to the source
-constexpr Duration kMoveTime = seconds(4);            // from a silent instance to another
+constexpr Duration kDiscardTime = seconds(30);
+constexpr Duration kMirrorTime = seconds(30);
+constexpr Duration kMoveTime = seconds(4);  // from a silent instance to another
 
 // What must have happened by a certain time, unless the call was over for its client by then.
 void expect_by(const Evidence& seen, Invariant invariant, Time due, Time actual, std::string_view what) {
@@ -34,7 +36,8 @@ void check_deadline(const Evidence& seen) {
 }
 
 void check_idle_time(const Evidence& seen, Duration limit, Time from) {
-  if (limit == Duration{} || seen.request.read_pause != Duration{}) return;
+  // The history does not show when an agent takes part of a large piece.
+  if (limit == Duration{} || seen.request.read_pause != Duration{} || !seen.is_small()) return;
   std::vector<Time> active = seen.call.client_activity;
   active.insert(active.end(), seen.call.application_activity.begin(), seen.call.application_activity.end());
   active.insert(active.end(),
@@ -60,11 +63,22 @@ void check_attempt_timeouts(const Evidence& seen, const Arrival& arrival) {
 // A client must not believe that an accepted upload is succeeding.
 void check_lost_upload(const Evidence& seen, const Arrival& arrival) {
   const Call& call = seen.call;
-  const Time due = std::max(arrival.broken_at, call.ended_at) + seen.slack;
-  if (call.upload.ended_at <= due || !seen.is_small()) return;
+  const Time due = std::max(std::min(arrival.broken_at, arrival.lost_at), call.ended_at) + seen.slack;
+  if (call.upload.ended_at <= due || !seen.is_small() || seen.request.read_pause != Duration{}) return;
   if (!call.upload_broken || call.left_at > due || call.reset_code == ResetCode::NoError)
     broken(Invariant::Integrity, call, "the client did not learn by {:.6f} that its upload was lost",
            in_seconds(due));
+}
+
+// After an error, the rest of an upload is forwarded, discarded or declined. Clients drop a response if it
+// fails.
+void check_declined_upload(const Evidence& seen) {
+  const Call& call = seen.call;
+  if (!call.upload_broken || call.upload_abandoned || call.status < 300 ||
+      call.left_at >= call.ended_at + kDiscardTime - seen.slack)
+    return;
+  if (call.reset_code != ResetCode::NoError)
+    broken(Invariant::Integrity, call, "its upload was broken after status {}", call.status);
 }
 
 void check_upload(const Evidence& seen, const Arrival& arrival) {
@@ -72,7 +86,8 @@ void check_upload(const Evidence& seen, const Arrival& arrival) {
   const bool is_accepted = call.end == Call::End::Complete && !call.grpc_status && call.status < 300 &&
                            arrival.reply.grpc_status == 0 && !arrival.reply.closes;
   if (!is_accepted || call.upload_abandoned || seen.is_too_large()) return;
-  if (arrival.broken_at != kNoTime) return check_lost_upload(seen, arrival);
+  if (arrival.request_ended_at == kNoTime) check_lost_upload(seen, arrival);
+  if (arrival.broken_at != kNoTime) return;
   const Time due = std::max(call.upload.ended_at, arrival.at + arrival.reply.read_pause) + seen.slack;
   const bool may_idle = seen.settings.idle_timeout + seen.settings.instance_idle_timeout != Duration{};
   if (arrival.request_ended_at != kNoTime
@@ -137,7 +152,8 @@ void check_half_close(const Evidence& seen, const Arrival& arrival) {
 void check_mirror(const Evidence& seen) {
   const Call& call = seen.call;
   const bool delivered = call.served_by && call.arrivals[*call.served_by].request_ended_at != kNoTime;
-  if (seen.settings.mirrors && delivered && seen.request.body.size() <= kReplayBytes &&
+  const bool in_time = call.upload.ended_at + seen.slack < seen.request.start + kMirrorTime;
+  if (seen.settings.mirrors && delivered && in_time && seen.request.body.size() <= kReplayBytes &&
       (call.mirrored.empty() || call.mirrored.front().request_ended_at == kNoTime))
     broken(Invariant::Progress, call, "the mirror did not get it");
 }
@@ -152,8 +168,10 @@ void check_patience(const Evidence& seen) {
   const Time ready = std::max(seen.filtered_at(), call.upload.ended_at);
   if (seen.settings.try_timeout == Duration{} && seen.troubles().size() == 1) {
     const Time began = std::max(seen.filtered_at(), seen.troubles().front()->during.from);
-    // An idempotent request that is lost with its connection waits for a new one too.
-    const int waits = seen.met(Kind::Lost) && seen.request.is_idempotent() ? 2 : 1;
+    // A request that is repeated after the loss of its connection waits for a new one too.
+    // An open TCP connection takes that long to notice the loss.
+    const int waits =
+        seen.met(Kind::Lost) && (seen.request.is_repeatable() || seen.is(Protocol::Tcp)) ? 2 : 1;
     expect_by(seen, Invariant::Deadline, began + waits * kSilenceTime + (instances + 1) * each, first,
               "the end of the wait");
   }
@@ -205,6 +223,7 @@ void check_timing(const Evidence& evidence) {
   if (call.arrivals.size() == 1) check_idle_time(evidence, evidence.settings.instance_idle_timeout, first);
   check_continue(evidence);
   check_delivery(evidence);
+  check_declined_upload(evidence);
   check_mirror(evidence);
   for (const Arrival& arrival : call.arrivals) {
     check_attempt_timeouts(evidence, arrival);

@@ -118,6 +118,29 @@ void check_stickiness(const Record& record) {
   }
 }
 
+// An instance that fails five requests in a row, while the others are sound, gets none for five seconds.
+void check_ejection(const Record& record, const Trouble& errors) {
+  constexpr std::size_t kFailuresMax = 5;
+  constexpr Duration kEjectionTime = seconds(5);
+  std::vector<const Call*> calls;
+  for (const Call& call : record.history.calls) {
+    const bool is_affected = !call.arrivals.empty() && call.arrivals[0].instance == errors.target &&
+                             call.arrivals[0].at >= errors.during.from;
+    if (is_affected && (call.status == 0 || call.arrivals.size() > 1)) return;
+    if (is_affected) calls.push_back(&call);
+  }
+  for (std::size_t instance = 0; instance < record.scenario.instances.size(); ++instance)
+    if (first_trouble(record, instance) < (instance == errors.target ? errors.during.from : kNoTime)) return;
+  if (calls.size() <= kFailuresMax || record.scenario.instances.size() == 1) return;
+  std::ranges::sort(calls, {}, &Call::responded_at);
+  const Call& last = *calls[kFailuresMax - 1];
+  const Interval ejected{last.responded_at,
+                         std::min(last.request->start + kEjectionTime, errors.during.until)};
+  for (const Call* call : calls)
+    if (ejected.contains(call->request->start) && ejected.contains(call->arrivals[0].at))
+      broken(Invariant::Accounting, *call, "it went to instance {}, which should be ejected", errors.target);
+}
+
 // With one instance, none is ejected, so every retry draws on the budget.
 void check_retry_budget(const Record& record) {
   Interval span{kNoTime, {}};
@@ -156,6 +179,8 @@ void check_history(const Record& record) {
       for (const Arrival& arrival : call.arrivals) check_concurrency(evidence, arrival);
   }
   if (record.scenario.settings.sticky) check_stickiness(record);
+  const auto& troubles = record.scenario.troubles;
+  if (troubles.size() == 1 && troubles[0].kind == Kind::Errors) check_ejection(record, troubles[0]);
   check_retry_budget(record);
   check_metrics(record);
 }

@@ -163,6 +163,7 @@ class Client::Caller final : Exchange::Observer {
         call_.received);
     call_.reset_code = code;
     call_.upload_broken = call_.end == Call::End::Complete;
+    call_.upload_abandoned = call_.upload_broken && closes_;
     end(Call::End::Broken);
     leave();
   }

@@ -5,6 +5,9 @@ namespace {
 
 using Kind = Trouble::Kind;
 
+// How long a filter waits for a body.
+constexpr Duration kUploadTime = seconds(30);
+constexpr std::size_t kUploadBytesPerSecond = 16 * 1024;
 constexpr Duration kRedialTime = seconds(4);  // a connection attempt can outlast its obstacle by this much
 
 // Calls share connections, so all bodies of the run count.
@@ -102,22 +105,22 @@ bool Evidence::may_have_half_closed(Time time) const {
 }
 
 Time Evidence::filtered_at() const {
-  const Time collected = settings.collects_bodies && request.has_body ? call.upload.ended_at : request.start;
+  const Time given_up = request.start + kUploadTime + seconds(call.upload.sent() / kUploadBytesPerSecond);
+  const Time collected =
+      settings.collects_bodies && request.has_body ? std::min(call.upload.ended_at, given_up) : request.start;
   return std::max(collected, request.start + settings.injected_delay) + request.authorizer_delay;
 }
 
-std::size_t Evidence::competitors() const {
-  return std::ranges::count_if(record.history.calls, [this](const Call& other) {
-    Time until = other.left_at;
-    for (const Arrival& arrival : other.arrivals) until = std::max(until, arrival.over_at());
-    // An agent that is not reading from a client does not notice that it has left.
-    const bool unnoticed =
-        other.upload_abandoned && !other.request->http2 &&
-        (other.upload.sent() > kReplayBytes || other.request->half_closes || is(Protocol::Tcp));
-    if (unnoticed || met_network_trouble()) until = kNoTime;
-    return &other != &call &&
-           Interval{other.request->start, until + slack}.overlaps({request.start, call.ended_at});
-  });
+bool Evidence::competes(const Call& other) const {
+  Time until = other.left_at;
+  for (const Arrival& arrival : other.arrivals) until = std::max(until, arrival.over_at());
+  // An agent that is not reading from a client does not notice that it has left.
+  const bool unnoticed =
+      other.upload_abandoned && !other.request->http2 &&
+      (other.upload.sent() > kReplayBytes || other.request->half_closes || is(Protocol::Tcp));
+  if (unnoticed || met_network_trouble()) until = kNoTime;
+  return &other != &call &&
+         Interval{other.request->start, until + slack}.overlaps({request.start, call.ended_at});
 }
 
 double Evidence::retry_budget_min(Time time) const {

@@ -46,6 +46,10 @@ class Evidence {
     return is(Protocol::Grpc) ? kGrpcReplayBytes : kReplayBytes;
   }
   [[nodiscard]] bool is_replayable() const;
+  // For as long as no application has it.
+  [[nodiscard]] bool is_movable() const {
+    return is_replayable() || settings.retains_bodies || is(Protocol::Tcp);
+  }
   [[nodiscard]] std::uint32_t retries() const {
     return settings.allows_overrides ? request.retries.value_or(settings.retries) : settings.retries;
   }
@@ -63,8 +67,11 @@ class Evidence {
   [[nodiscard]] bool may_have_half_closed(Time time) const;
   // When the filters have let its first attempt through, at the latest.
   [[nodiscard]] Time filtered_at() const;
-  // The other calls that may have held a slot of a limit during this one.
-  [[nodiscard]] std::size_t competitors() const;
+  // Whether another call may have held a slot of a limit during this one.
+  [[nodiscard]] bool competes(const Call& other) const;
+  [[nodiscard]] std::size_t competitors() const {
+    return std::ranges::count_if(record.history.calls, [this](const Call& other) { return competes(other); });
+  }
   // The least that may have been left of the retry budget by then.
   [[nodiscard]] double retry_budget_min(Time time) const;
 

@@ -16,6 +16,7 @@ constexpr std::size_t kKiB = 1024;
 
 // How often a seed's requests and replies have each feature, in percent.
 struct Frequencies {
+  std::size_t body = 67;
   std::size_t large_upload = 0;
   std::size_t large_response = 0;
   std::size_t pause = 0;
@@ -28,6 +29,7 @@ struct Frequencies {
   std::size_t expect = 0;
   std::size_t abort = 0;
   std::size_t half_close = 0;
+  std::size_t deadline = 0;  // the application gives up when it passes
   std::size_t override = 0;  // of the timeout or the retries, in a header
 };
 
@@ -39,6 +41,7 @@ class Generator {
 
  private:
   bool percent(std::size_t share) { return rng_.chance(share, 100); }
+  bool enables(std::size_t share) { return percent(share * boost_); }
   template <class T>
   T one_of(std::initializer_list<T> values) {
     return values.begin()[rng_.below(values.size())];
@@ -69,7 +72,10 @@ class Generator {
   void failing_instances();
   void refusing_instance();
   void slow_accept();
-  void silent_instance();
+  void silent_host();
+  void full_queue();
+  void hedges();
+  void held_bodies();
   void early_responses();
   void crowded_limits();
   void sticky_users();
@@ -79,6 +85,7 @@ class Generator {
   Rng rng_;
   Scenario out_;
   Frequencies often_;
+  std::size_t boost_ = 1;  // some seeds combine many features
 };
 
 Scenario Generator::generate() {
@@ -89,27 +96,29 @@ Scenario Generator::generate() {
   out_.turn_max = one_of({microseconds(5), microseconds(30), microseconds(200)});
   out_.socket_buffer_bytes = one_of({16 * kKiB, 64 * kKiB, 256 * kKiB});
   out_.batches_sends = percent(50);
-  const std::uint64_t theme = rng_.below(100);
-  if (theme < 5)
-    refusing_instance();
-  else if (theme < 11)
-    slow_accept();
-  else if (theme < 13 && !is(Tcp))
-    sticky_users();
-  else if (theme < 15 && !is(Tcp))
-    retry_storm();
-  else if (theme < 16)
-    flood();
-  else if (theme < 24)
-    silent_instance();
-  else if (theme < 29 && !is(Tcp))
-    early_responses();
-  else if (theme < 33)
-    crowded_limits();
-  else if (theme < 56 && !is(Tcp))
-    failing_instances();
-  else
-    mixed();
+  boost_ = one_of({1, 1, 1, 2, 3});
+  struct Theme {
+    std::uint64_t percent;
+    void (Generator::*build)();
+    bool needs_http;
+  };
+  constexpr Theme kThemes[] = {
+      {18, &Generator::failing_instances, true}, {8, &Generator::hedges, true},
+      {8, &Generator::held_bodies, true},        {6, &Generator::early_responses, true},
+      {2, &Generator::sticky_users, true},       {2, &Generator::retry_storm, true},
+      {8, &Generator::silent_host, false},       {6, &Generator::full_queue, false},
+      {5, &Generator::refusing_instance, false}, {4, &Generator::slow_accept, false},
+      {4, &Generator::crowded_limits, false},    {1, &Generator::flood, false}};
+  auto build = &Generator::mixed;
+  std::uint64_t draw = rng_.below(100);
+  for (const Theme& theme : kThemes) {
+    if (draw < theme.percent) {
+      if (!theme.needs_http || !is(Tcp)) build = theme.build;
+      break;
+    }
+    draw -= theme.percent;
+  }
+  (this->*build)();
   return std::move(out_);
 }
 
@@ -134,9 +143,10 @@ void Generator::failing_instances() {
   choose_topology(one_of({1, 2, 2, 3, 4}));
   choose_frequencies();
   *one_of({&often_.error, &often_.error, &often_.breakage, &often_.slow_reply, &often_.refusal}) = 70;
+  if (percent(25)) often_.error = often_.refusal = 50;
   choose_timeouts();
   out_.settings.retries = one_of({0U, 1U, 1U, 2U, 3U, 4U});
-  if (percent(25)) out_.settings.hedge_after = millis(20, 400);
+
   if (percent(20)) choose_limits_and_filters();
   add_requests(one_of({1, 1, 2, 3}), millis(1, 1500));
 }
@@ -145,6 +155,7 @@ void Generator::refusing_instance() {
   choose_topology(one_of({1, 2, 2, 2, 3, 4}));
   often_.large_upload = 40;
   often_.pause = one_of({0, 30});
+  out_.settings.retains_bodies = percent(80);
   add_trouble(Kind::Refuses, {});
   while (percent(40)) add_trouble(Kind::Refuses, {});
   if (!is(Protocol::Tcp) && percent(40)) out_.settings.retries = one_of({1U, 2U, 4U});
@@ -155,6 +166,7 @@ void Generator::refusing_instance() {
 void Generator::slow_accept() {
   choose_topology(one_of({1, 1, 2, 3}));
   out_.network_delay = milliseconds(15);
+  out_.settings.retains_bodies = percent(50);
   out_.troubles.push_back({Kind::QueueFull, 0, {{}, millis(1500, 5000)}});
   add_requests(one_of({1, 1, 2}), millis(1, 50));
   for (Request& request : out_.requests) {
@@ -166,18 +178,78 @@ void Generator::slow_accept() {
     out_.troubles.push_back({Kind::Gap, out_.instances[0], {millis(800, 1000), millis(1300, 1800)}});
 }
 
-// Requests are under way, or arrive on open connections, when an instance or its host stops responding.
-void Generator::silent_instance() {
-  choose_topology(one_of({1, 2, 2, 3}));
-  often_.slow_reply = 40;
-  often_.half_close = one_of({0, 0, 0, 50});
+// Requests are under way, or arrive on open connections, when a host stops responding.
+void Generator::silent_host() {
+  out_.instances = one_of<std::vector<std::size_t>>({{1}, {1, 0}, {1, 2}, {1, 2}, {1, 1, 2}});
+  out_.hosts = std::ranges::max(out_.instances) + 1;
+  often_.slow_reply = one_of({0, 40});
+  often_.pause = one_of({0, 0, 40});
+  if (percent(30)) choose_timeouts();
+  if (percent(40) && !is(Protocol::Tcp)) out_.settings.retries = one_of({1U, 2U});
+  const Kind kind = one_of({Kind::Gap, Kind::Gap, Kind::Gap, Kind::Lost, Kind::Cut});
+  const Time from = millis(300, 500);
+  const Time until = kind == Kind::Gap ? from + millis(1500, 8000) : kind == Kind::Lost ? kNoTime : from;
+  out_.troubles.push_back({kind, 1, {from, until}});
+  add_requests(2, milliseconds(100));
+  for (int count = one_of({1, 2, 3}); count > 0; --count)
+    out_.requests.push_back(
+        make_request(from + one_of({millis(-100, 0), millis(0, 500), millis(0, 500), millis(0, 8000)})));
+}
+
+void Generator::full_queue() {
+  choose_topology(one_of({1, 1, 2, 3}));
+  if (percent(40)) out_.instances[0] = 0;
+  often_.half_close = one_of({0, 0, 0, 60});
+  often_.refusal = one_of({0, 0, 50});
+  out_.troubles.push_back({Kind::QueueFull, 0, {{}, one_of({millis(500, 6000), millis(100'000, 100'000)})}});
+  add_requests(one_of({1, 2, 3}), millis(1, 500));
+  Settings& settings = out_.settings;
+  if (percent(25)) settings.instance_connect_timeout = some_timeout();
+  if (is(Protocol::Tcp)) return;
+  if (percent(50))
+    *one_of({&settings.timeout, &settings.try_timeout, &settings.idle_timeout}) = some_timeout();
+  if (percent(40)) settings.retries = one_of({1U, 2U});
+  if (percent(20)) settings.pending_max = 1;
+}
+
+// Both attempts are slow, and either may fail.
+void Generator::hedges() {
+  choose_topology(one_of({2, 2, 3}));
+  if (percent(30)) out_.instances[0] = 0;
+  choose_frequencies();
+  often_.slow_reply = 100;
+  often_.error = one_of({0, 50});
+  often_.breakage = one_of({0, 50});
+  often_.large_upload = one_of({0, 0, 0, 50});
   if (percent(50)) choose_timeouts();
-  if (percent(15)) out_.settings.instance_connect_timeout = some_timeout();
-  if (percent(15) && !is(Protocol::Tcp)) out_.settings.pending_max = 1;
-  const Kind kind = one_of({Kind::Gap, Kind::Gap, Kind::Lost, Kind::Cut, Kind::QueueFull, Kind::QueueFull});
-  add_trouble(kind, kind == Kind::QueueFull ? Time{} : millis(200, 400));
-  add_requests(one_of({1, 2}), milliseconds(100));
-  add_requests(one_of({1, 2}), one_of({milliseconds(1000), milliseconds(9000)}));
+  if (percent(15)) out_.settings.instance_request_timeout = some_timeout();
+  out_.settings.hedge_after = millis(10, 150);
+  if (percent(12)) add_trouble(Kind::Denied, millis(100, 600));
+  add_requests(one_of({1, 2}), millis(1, 200));
+  for (Request& request : out_.requests) request.has_idempotency_key = percent(85);
+}
+
+// Filters wait while the body arrives.
+void Generator::held_bodies() {
+  choose_topology(one_of({1, 2}));
+  if (percent(40)) out_.instances[0] = 0;
+  choose_frequencies();
+  often_.pause = one_of({0, 70, 70});
+  often_.large_upload = one_of({0, 70});
+  Settings& settings = out_.settings;
+  if (percent(50))
+    *one_of({&settings.timeout, &settings.idle_timeout, &settings.idle_timeout}) = some_timeout();
+  if (percent(50)) {
+    often_.error = 70;
+    settings.retries = one_of({1U, 2U});
+  }
+  settings.collects_bodies = !is(Protocol::Grpc) && percent(60);
+  settings.has_authorizer = percent(settings.collects_bodies ? 15 : 60);
+  if (percent(settings.collects_bodies || settings.has_authorizer ? 15 : 100))
+    settings.injected_delay = millis(50, 1500);
+  settings.mirrors = percent(15);
+  often_.body = 100;
+  add_requests(one_of({1, 2}), millis(1, 200));
 }
 
 void Generator::early_responses() {
@@ -185,9 +257,11 @@ void Generator::early_responses() {
   choose_frequencies();
   often_.early_reply = 90;
   often_.pause = 70;
-  often_.error = one_of({0, 50});
+  often_.error = one_of({0, 60});
   if (percent(30)) choose_timeouts();
+  if (percent(30)) *one_of({&out_.settings.timeout, &out_.settings.idle_timeout}) = some_timeout();
   if (percent(20)) choose_limits_and_filters();
+  often_.body = 100;
   add_requests(one_of({1, 2}), millis(1, 3000));
 }
 
@@ -197,7 +271,9 @@ void Generator::crowded_limits() {
   choose_frequencies();
   often_.slow_reply = 60;
   if (percent(50)) choose_timeouts();
-  *one_of({&out_.settings.requests_max, &out_.settings.instance_connections_max}) = one_of({1U, 1U, 2U});
+  Settings& settings = out_.settings;
+  *one_of({&settings.requests_max, &settings.instance_connections_max,
+           is(Protocol::Tcp) ? &settings.requests_max : &settings.pending_max}) = one_of({1U, 1U, 2U});
   add_requests(one_of({3, 4}), millis(100, 3000));
 }
 
@@ -208,8 +284,9 @@ void Generator::sticky_users() {
   out_.settings.sticky = true;
   const Kind kind = one_of({Kind::Refuses, Kind::Refuses, Kind::Errors});
   out_.troubles.push_back({kind, 0, {milliseconds(500), one_of<Time>({seconds(3), seconds(60)})}});
-  const auto add = [this](int user, Time start) {
-    out_.requests.emplace_back(make_request(start)).user = user;
+  const auto first_user = static_cast<int>(rng_.below(1000));
+  const auto add = [&](int user, Time start) {
+    out_.requests.emplace_back(make_request(start)).user = first_user + user;
   };
   for (int user = 1; user <= kUsers; ++user) add(user, millis(1, 100));
   for (int count = kind == Kind::Errors ? 10 : 3; count > 0; --count)
@@ -274,7 +351,7 @@ void Generator::choose_topology(std::size_t instances) {
 }
 
 void Generator::choose_frequencies() {
-  const auto sometimes = [this](std::size_t seeds) { return percent(seeds) ? one_of({30U, 70U}) : 0U; };
+  const auto sometimes = [this](std::size_t seeds) { return enables(seeds) ? one_of({30U, 70U}) : 0U; };
   often_ = {.large_upload = sometimes(15),
             .large_response = sometimes(8),
             .pause = sometimes(35),
@@ -286,37 +363,38 @@ void Generator::choose_frequencies() {
             .early_reply = sometimes(25),
             .expect = sometimes(12),
             .abort = sometimes(15),
-            .half_close = sometimes(10),
+            .half_close = sometimes(15),
+            .deadline = sometimes(20),
             .override = sometimes(18)};
 }
 
 void Generator::choose_timeouts() {
   Settings& settings = out_.settings;
-  if (percent(5)) settings.instance_connect_timeout = some_timeout();
+  if (enables(5)) settings.instance_connect_timeout = some_timeout();
   if (is(Protocol::Tcp)) return;
-  if (percent(20)) settings.timeout = some_timeout();
-  if (percent(25)) settings.try_timeout = some_timeout();
-  if (percent(15)) settings.idle_timeout = some_timeout();
-  if (percent(8)) settings.instance_request_timeout = some_timeout();
-  if (percent(5)) settings.instance_idle_timeout = some_timeout();
+  if (enables(20)) settings.timeout = some_timeout();
+  if (enables(25)) settings.try_timeout = some_timeout();
+  if (enables(15)) settings.idle_timeout = some_timeout();
+  if (enables(8)) settings.instance_request_timeout = some_timeout();
+  if (enables(8)) settings.instance_idle_timeout = some_timeout();
   if (percent(40)) settings.retries = one_of({1U, 2U, 3U});
   if (percent(20)) settings.retry_on = {500, 429, 8};
-  if (percent(10)) settings.hedge_after = millis(20, 1000);
+  if (enables(10)) settings.hedge_after = millis(20, 1000);
   settings.allows_overrides = percent(25);
 }
 
 void Generator::choose_limits_and_filters() {
   Settings& settings = out_.settings;
-  if (percent(12)) settings.requests_max = one_of({1U, 1U, 2U});
-  if (percent(8)) settings.instance_connections_max = one_of({1U, 2U});
+  if (enables(12)) settings.requests_max = one_of({1U, 1U, 2U});
+  if (enables(8)) settings.instance_connections_max = one_of({1U, 2U});
   if (is(Protocol::Tcp)) return;
-  if (percent(5)) settings.pending_max = one_of({1U, 2U});
-  if (percent(8)) settings.injected_delay = millis(1, 1500);
-  if (percent(8)) settings.request_bytes_max = one_of({2 * kMessageBytes, 140 * kMessageBytes});
-  settings.collects_bodies = percent(12) && !is(Protocol::Grpc);
-  settings.has_authorizer = percent(12);
-  settings.mirrors = percent(6);
-  settings.sticky = percent(8);
+  if (enables(5)) settings.pending_max = one_of({1U, 2U});
+  if (enables(8)) settings.injected_delay = millis(1, 1500);
+  if (enables(8)) settings.request_bytes_max = one_of({2 * kMessageBytes, 140 * kMessageBytes});
+  settings.collects_bodies = enables(12) && !is(Protocol::Grpc);
+  settings.has_authorizer = enables(12);
+  settings.mirrors = enables(6);
+  settings.sticky = enables(8);
 }
 
 void Generator::add_trouble(Kind kind, Time from) {
@@ -345,7 +423,7 @@ Request Generator::make_request(Time start) {
   Request request;
   request.start = start;
   request.http2 = is(Protocol::Grpc) || (http && percent(45));
-  request.method = http ? one_of({"GET", "GET", "PUT", "PUT", "POST", "POST"}) : "POST";
+  request.method = !http ? "POST" : percent(often_.body) ? one_of({"PUT", "POST"}) : "GET";
   request.has_idempotency_key = !is(Protocol::Tcp) && request.method == "POST" && percent(30);
   request.has_body = !http || (request.method != "GET" && percent(90));
   if (request.has_body) request.body = make_body(some_size(percent(often_.large_upload)));
@@ -374,12 +452,22 @@ Reply Generator::make_reply(const Request& request) {
   if (request.has_body && percent(often_.early_reply))
     reply.after_bytes = percent(50) ? 0 : rng_.below(request.body.size() + 1);
   if (percent(often_.slow_reply)) reply.delay = some_delay();
+  if (request.half_closes && percent(40)) reply.delay = millis(500, 3000);
   reply.has_body = is(Protocol::Grpc) || is(Protocol::Tcp) || percent(85);
   reply.body = make_body(reply.has_body ? some_size(percent(often_.large_response)) : 0);
   reply.closes = !is(Protocol::Tcp) && percent(reply.after_bytes == Reply::kWholeRequest ? 10 : 30);
   if (reply.after_bytes != Reply::kWholeRequest && !reply.closes && !is(Protocol::Tcp) && percent(30))
     reply.drops_upload_after = millis(1, 300);
   make_failure(reply);
+  if (percent(often_.deadline) && (request.timeout != Duration{} || out_.settings.timeout != Duration{})) {
+    reply = {.status = one_of({0, 200}),
+             .body = make_body(kMessageBytes),
+             .ending = Ending::ResetStream,
+             .code = ResetCode::Cancel};
+    reply.body.end_delay = reply.delay = seconds(5);
+    if (reply.status != 0) reply.delay = {};
+    reply.ends_at_deadline = true;
+  }
   return reply;
 }
 

@@ -237,7 +237,7 @@ void Http1Wire::finish_if_complete() {
   if (current == nullptr || !current->input_ended || !current->output_ended) return;
   current = nullptr;
   set_paused(false);
-  if (closes || half_closing_ || (socket_.poll() & EPOLLRDHUP) != 0) close();
+  closes = closing_ = closes || half_closing_ || (socket_.poll() & EPOLLRDHUP) != 0;
 }
 
 // A server continues to respond to a client that has half-closed its connection after the request.

@@ -44,6 +44,7 @@ struct Reply {
   Body body;
   Ending ending = Ending::Complete;
   ResetCode code = ResetCode::Internal;   // of ResetStream
+  bool ends_at_deadline = false;          // the ending comes just before the time in the request's header
   bool forges_reason = false;             // claims that the request has reached no application
   Duration drops_upload_after = kNoTime;  // from the end of an early response to a reset
   bool closes = false;  // declines the rest of the request, and closes an HTTP/1.1 connection
@@ -105,6 +106,7 @@ struct Settings {
   Duration hedge_after{};
   bool allows_overrides = false;
   bool sticky = false;
+  bool retains_bodies = true;  // until their delivery; false: the source has no memory for that
   // The circuit breaker:
   std::uint32_t requests_max = 0;  // or connections, for TCP
   std::uint32_t pending_max = 0;

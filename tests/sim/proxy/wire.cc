@@ -20,6 +20,7 @@ Wire::Wire(Socket& socket, OnRequest on_request) : socket_(socket), on_request_(
   socket_.on_event = [this] {
     read();
     write();
+    if (closing_) close();
   };
   socket_.wake();
 }

@@ -107,6 +107,7 @@ class Wire {
   Bytes output_;
   bool paused_ = false;
   bool half_closing_ = false;
+  bool closing_ = false;  // once the input that is being parsed has been consumed
 
  private:
   void read();
