@@ -1,3 +1,7 @@
+if get_option('b_sanitize') == 'thread'
+  subdir_done()  # the simulation has one thread, and net/loop/tsan_close.cc also defines syscall()
+endif
+
 # What does not touch the proxy is optimized in every build, so that seeds stay cheap.
 proxy_sim_lib = static_library('proxy_sim_parts',
   'application.cc', 'body.cc', 'check_attempts.cc', 'check_failures.cc', 'check_metrics.cc', 'check_timing.cc', 'checker.cc',

@@ -30,9 +30,6 @@
     return next;                                                                                     \
   }())
 
-// The sanitizers call some of these before they have initialized themselves.
-#define UNINSTRUMENTED __attribute__((no_sanitize("address", "undefined", "thread")))
-
 namespace mesh::proxy_sim {
 namespace {
 
@@ -148,7 +145,7 @@ REPLACE(int, close, (int descriptor)) {
 }
 
 // libuv closes descriptors in this way, and later versions try io_uring.
-REPLACE(UNINSTRUMENTED long, syscall, (long number, ...)) {
+REPLACE(long, syscall, (long number, ...)) {
   va_list list;
   va_start(list, number);
   std::array<long, 6> words;
@@ -287,5 +284,8 @@ REPLACE(io_uring_probe*, io_uring_get_probe_ring, (io_uring*)) {
 REPLACE(int, io_uring_submit, (io_uring*)) { return -ENOSYS; }
 
 REPLACE(void, io_uring_queue_exit, (io_uring*)) {}
+
+#undef ORIGINAL
+#undef REPLACE
 
 }  // namespace mesh::proxy_sim
