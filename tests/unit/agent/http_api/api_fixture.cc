@@ -2,6 +2,7 @@
 
 #include "base/schema/wire.h"
 #include "model/policy/rollout.h"
+#include "model/problems/problem_list.h"
 #include "net/crypto/crypto.h"
 
 namespace mesh::agent {
