@@ -60,7 +60,8 @@ void check_copies(const Evidence& seen) {
   if (!seen.request.authorized && seen.is_calm() && call.queries.size() > 1 && !seen.may_be_hedged() &&
       !seen.may_have_unseen_attempts())
     broken(Invariant::Repetition, call, "it was tried again after a denial");
-  if (call.mirrored.size() > 1) broken(Invariant::Repetition, call, "it was mirrored twice");
+  if (call.mirrored.size() > (seen.request.is_idempotent() && may_lose_connection ? 2 : 1))
+    broken(Invariant::Repetition, call, "it was mirrored {} times", call.mirrored.size());
 }
 
 // Follows the attempts of a calm call one by one, for as long as the history leaves no doubt about them.

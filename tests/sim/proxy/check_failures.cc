@@ -91,7 +91,8 @@ class Causes {
         {"ANSWER_TIMEOUT", 504, kGrpcDeadlineExceeded, true});
     add(!is_silent && idled, {"IDLE_TIMEOUT", 504, kGrpcDeadlineExceeded, true});
     // The request may not have reached an application.
-    const bool delayed = !seen_.is_calm() || seen_.may_have_unseen_attempts();
+    const bool delayed = !seen_.is_calm() || seen_.may_have_unseen_attempts() ||
+                         (seen_.may_be_hedged() && settings_.has_authorizer);
     const auto expired = [&](Duration limit) {
       return limit != Duration{} && end_ >= call_.upload.ended_at + limit;
     };

@@ -214,7 +214,8 @@ void check_timing(const Evidence& evidence) {
   }
   const bool may_be_full = evidence.settings.instance_connections_max != 0;
   const Time first = call.arrivals.empty() ? kNoTime : call.arrivals.front().at;
-  if (!may_be_full && !evidence.may_have_unseen_attempts())
+  const bool denial_may_wait = !evidence.request.authorized && evidence.may_be_hedged();  // for the hedge
+  if (!may_be_full && !denial_may_wait && !evidence.may_have_unseen_attempts())
     expect_by(evidence, Invariant::Progress, evidence.filtered_at() + evidence.slack, first,
               "the first attempt");
   if (first < evidence.request.start + evidence.settings.injected_delay)

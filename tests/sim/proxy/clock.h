@@ -32,9 +32,15 @@ class Clock {
 
   [[nodiscard]] Time now() const { return now_; }
   void at(Time when, Action action) {
-    if (when < kNoTime) agenda_.emplace(std::max(when, now_), std::move(action));
+    if (when < kNoTime && !stopped_) agenda_.emplace(std::max(when, now_), std::move(action));
   }
   void after(Duration delay, Action action) { at(now_ + delay, std::move(action)); }
+
+  // No action runs from now on, so what they refer to can be destroyed.
+  void stop() {
+    stopped_ = true;
+    agenda_.clear();
+  }
 
   // Runs the next action. If none is due by `limit`, advances to that time and returns false.
   bool step(Time limit) {
@@ -50,6 +56,7 @@ class Clock {
 
  private:
   Time now_{};
+  bool stopped_ = false;
   std::multimap<Time, Action> agenda_;
 };
 

@@ -133,8 +133,11 @@ void show_failure(std::uint64_t seed, const Options& options) {
   };
   const int status = in_child(rerun, [] {});
   if (status == 0) fmt::print("VIOLATION: seed {} held when it was run again\n", seed);
-  if (WIFSIGNALED(status) && WTERMSIG(status) == SIGVTALRM)
+  const int signal = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
+  if (signal == SIGVTALRM)
     fmt::print("NO END: {} s of CPU\n", kCpuSecondsPerSeedMax);
+  else if (signal != 0)
+    fmt::print("VIOLATION: the run ended with signal {}\n", signal);
   fmt::print("---- again: scripts/sim --what proxy --first {} --seeds 1 --trace\n", seed);
 }
 

@@ -112,6 +112,7 @@ RunReport Run::execute() {
     report_broken(Invariant::Leak, "an agent without calls does not drain");
   agents_.run(milliseconds(1));
   check_resources(true);
+  clock_.stop();
 
   RunReport report{network_.fingerprint(), clock_.now(), history_.calls.size()};
   for (const Call& call : history_.calls) {
