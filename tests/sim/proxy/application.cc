@@ -113,7 +113,7 @@ class Application::Handler final : Exchange::Observer {
     start_reply();
     if (owner_.role_ == Role::Authorizer) return;
     const Body& body = call_->request->body;
-    if (arrival_->received != body.size() || (!body.has_length && call_->upload.ended_at == kNoTime))
+    if (arrival_->received != body.size() || (!body.has_length && !call_->upload.has_end))
       broken(Invariant::Integrity, *call_, "a truncated upload of {} bytes looks complete",
              arrival_->received);
     if (!Content::of_request(*call_).matches(body, trailers))
@@ -147,8 +147,8 @@ class Application::Handler final : Exchange::Observer {
     if (reply().has_body && reply().body.has_length)
       head.emplace_back("content-length", std::to_string(reply().body.size() + (completes ? 0 : 1)));
     if (reply().closes && owner_.protocol_ == Protocol::Http1) wire_.go_away();
-    ending_ = !reply().has_body;
-    exchange_.send_head(head, ending_);
+    arrival_->response.has_end = !reply().has_body;
+    exchange_.send_head(head, arrival_->response.has_end);
     const auto finish = [this, completes] { completes ? end_response() : break_off(); };
     sender_.emplace(clock_, exchange_, arrival_->response,
                     BodySender::Job{reply().body, Content::of_response(*call_, number_), finish, completes});
@@ -156,10 +156,10 @@ class Application::Handler final : Exchange::Observer {
 
   void on_sent() override {
     if (is_over()) return;
-    note("has sent {} B{}", arrival_->response.sent(), ending_ ? " and the end" : "");
+    note("has sent {} B{}", arrival_->response.sent(), arrival_->response.has_end ? " and the end" : "");
     if (call_->served_by.value_or(number_) == number_)
       check_backpressure(*call_, arrival_->response, call_->received);
-    if (!ending_) return sender_->proceed();
+    if (!arrival_->response.has_end) return sender_->proceed();
     arrival_->response.ended_at = clock_.now();
     exchange_.set_paused(false);
     clock_.after(reply().drops_upload_after, [this] { drop_upload(); });
@@ -177,7 +177,7 @@ class Application::Handler final : Exchange::Observer {
   }
 
   void end_response() {
-    ending_ = true;
+    arrival_->response.has_end = true;
     Fields trailers = Content::of_response(*call_, number_).trailers(reply().body);
     if (is_grpc()) trailers.emplace_back("grpc-status", std::to_string(reply().grpc_status));
     exchange_.end(trailers);
@@ -214,7 +214,6 @@ class Application::Handler final : Exchange::Observer {
   std::size_t number_ = 0;  // of the arrival
   std::optional<BodySender> sender_;
   bool replying_ = false;
-  bool ending_ = false;
 };
 
 Application::Application(const World& world, Role role, std::size_t instance)

@@ -43,6 +43,11 @@ bool may_have_been_slow(const Evidence& seen, const Arrival& arrival) {
 
 void count_failed_attempts(const Evidence& seen, Range& failed) {
   const Call& call = seen.call;
+  // The deadline may end a retry that has not arrived yet.
+  failed.add(false, seen.retries() != 0 && !call.arrivals.empty() &&
+                        seen.deadline_may_have_passed(call.decided_at()) &&
+                        call.arrivals.back().over_at() + seen.slack >= seen.deadline() &&
+                        seen.settings.try_timeout != Duration{});
   // The source cannot tell another host's authorizer from its application.
   for (const Arrival& query : call.queries)
     failed.add(false, query.responded_at + seen.slack > call.decided_at() || query.lost_at != kNoTime);

@@ -40,8 +40,9 @@ void check_idle_time(const Evidence& seen, Duration limit, Time from) {
   if (limit == Duration{} || seen.request.read_pause != Duration{} || !seen.is_small()) return;
   std::vector<Time> active = seen.call.client_activity;
   active.insert(active.end(), seen.call.application_activity.begin(), seen.call.application_activity.end());
-  active.insert(active.end(),
-                {from, seen.request.start + seen.settings.injected_delay, seen.filtered_at(), kNoTime});
+  active.insert(active.end(), {from, seen.request.start + seen.settings.injected_delay, seen.filtered_at(),
+                               seen.call.upload.ended_at, kNoTime});
+  for (const Arrival& query : seen.call.queries) active.push_back(query.at);
   std::ranges::sort(active);
   for (std::size_t at = 1; at < active.size(); ++at)
     if (active[at - 1] >= from)
@@ -77,7 +78,9 @@ void check_declined_upload(const Evidence& seen) {
   if (!call.upload_broken || call.upload_abandoned || call.status < 300 ||
       call.left_at >= call.ended_at + kDiscardTime - seen.slack)
     return;
-  if (call.reset_code != ResetCode::NoError)
+  // An HTTP/1.1 client that withholds its body could send its next request instead.
+  const bool withheld = seen.request.expects_continue && call.upload.sent() == 0 && !seen.request.http2;
+  if (!withheld && call.reset_code != ResetCode::NoError)
     broken(Invariant::Integrity, call, "its upload was broken after status {}", call.status);
 }
 
@@ -90,8 +93,11 @@ void check_upload(const Evidence& seen, const Arrival& arrival) {
   if (arrival.broken_at != kNoTime) return;
   const Time due = std::max(call.upload.ended_at, arrival.at + arrival.reply.read_pause) + seen.slack;
   const bool may_idle = seen.settings.idle_timeout + seen.settings.instance_idle_timeout != Duration{};
+  // On a shared connection, the rest of an upload waits for the responses to other requests.
+  const bool may_wait =
+      seen.is(Protocol::Http2) && arrival.responded_at < due && seen.record.history.calls.size() > 1;
   if (arrival.request_ended_at != kNoTime
-          ? arrival.request_ended_at <= due
+          ? may_wait || arrival.request_ended_at <= due
           : may_idle || seen.deadline_may_have_passed(due) || seen.instance_may_have_timed_out(arrival, due))
     return;
   broken(Invariant::Progress, call, "the application did not get the complete upload by {:.6f}",

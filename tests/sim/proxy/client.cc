@@ -44,9 +44,9 @@ class Client::Caller final : Exchange::Observer {
                 {request_.body, Content::of_request(call), [this] { end_request(); }}) {
     PROXY_TRACE(clock_, "request {}: the client starts", call_.id);
     exchange_.observer = this;
-    ending_ = !request_.has_body;
+    call_.upload.has_end = !request_.has_body;
     awaits_continue_ = request_.expects_continue;
-    exchange_.send_head(request_head(call_, client.world_.scenario.protocol), ending_);
+    exchange_.send_head(request_head(call_, client.world_.scenario.protocol), call_.upload.has_end);
     clock_.after(request_.abort_after, [this] { abort(); });
     if (awaits_continue_) clock_.after(kContinueWaitMax, [this] { start_upload(); });
   }
@@ -63,7 +63,7 @@ class Client::Caller final : Exchange::Observer {
     }
     if (call_.end == Call::End::None)
       check_backpressure(call_, call_.upload, call_.arrivals.empty() ? 0 : call_.arrivals.back().received);
-    if (!ending_) return awaits_continue_ ? void() : sender_.proceed();
+    if (!call_.upload.has_end) return awaits_continue_ ? void() : sender_.proceed();
     PROXY_TRACE(clock_, "request {}: the client has ended the request", call_.id);
     call_.upload.ended_at = clock_.now();
     if (request_.half_closes) wire_.half_close();
@@ -75,7 +75,7 @@ class Client::Caller final : Exchange::Observer {
   }
 
   void end_request() {
-    ending_ = true;
+    call_.upload.has_end = true;
     exchange_.end(Content::of_request(call_).trailers(request_.body));
   }
 
@@ -143,7 +143,7 @@ class Client::Caller final : Exchange::Observer {
   void check_complete(const Fields& trailers, std::optional<std::int64_t> grpc_status) const {
     const Arrival& arrival = call_.arrivals[*call_.served_by];
     const Reply& reply = arrival.reply;
-    const bool ended = reply.body.has_length || arrival.response.ended_at != kNoTime;
+    const bool ended = reply.body.has_length || arrival.response.has_end;
     if (reply.ending != Reply::Ending::Complete || !ended ||
         call_.received != (reply.has_body ? reply.body.size() : 0))
       broken(Invariant::Integrity, call_, "a truncated response of {} bytes looks complete", call_.received);
@@ -174,7 +174,7 @@ class Client::Caller final : Exchange::Observer {
     call_.upload_abandoned = true;
     end(Call::End::Aborted);
     leave();
-    request_.aborts_with_fin && !ending_ ? wire_.close() : exchange_.reset(ResetCode::Cancel);
+    request_.aborts_with_fin && !call_.upload.has_end ? wire_.close() : exchange_.reset(ResetCode::Cancel);
   }
 
   void end(Call::End how) {
@@ -200,7 +200,6 @@ class Client::Caller final : Exchange::Observer {
   Fields status_fields_;  // of a gRPC response without trailers
   std::string agent_text_;
   std::size_t sent_ = 0;
-  bool ending_ = false;
   bool awaits_continue_ = false;
   bool closes_ = false;
 };

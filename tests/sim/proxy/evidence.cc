@@ -8,6 +8,7 @@ using Kind = Trouble::Kind;
 // How long a filter waits for a body.
 constexpr Duration kUploadTime = seconds(30);
 constexpr std::size_t kUploadBytesPerSecond = 16 * 1024;
+constexpr std::size_t kHeldBytes = 8 * 1024;  // an agent takes at least so much of a request that waits
 constexpr Duration kRedialTime = seconds(4);  // a connection attempt can outlast its obstacle by this much
 
 // Calls share connections, so all bodies of the run count.
@@ -179,7 +180,9 @@ bool Evidence::may_have_idled(Duration limit, Time time) const {
     return arrival.request_ended_at > arrival.responded_at || pause + slack >= limit;
   }
   return std::ranges::none_of(call.client_activity, [&](Time active) {
-    const bool may_be_unread = !is_small() && active <= call.upload.ended_at;
+    const bool may_be_unread =
+        (!is_small() || (!request.http2 && active <= filtered_at() && call.upload.sent() > kHeldBytes)) &&
+        active <= call.upload.ended_at;
     return !may_be_unread && active > time - limit + slack && active < time - slack;
   });
 }

@@ -14,7 +14,8 @@ namespace mesh::proxy_sim {
 struct Transfer {
   const Exchange* exchange = nullptr;
   std::size_t offered = 0;
-  Time ended_at = kNoTime;  // the end of the message was on its way
+  bool has_end = false;     // the end of the message has been offered too
+  Time ended_at = kNoTime;  // it was on its way
 
   [[nodiscard]] std::size_t sent() const {
     return exchange == nullptr ? 0 : offered - exchange->unsent.size();
