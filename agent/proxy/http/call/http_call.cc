@@ -249,7 +249,8 @@ void HttpCall::await_answer() {
   if (!server_->waits()) current_.asked = now();
   start_instance_timeout();
   if (settings() == nullptr) return;
-  if (try_timeout() != Duration{}) wake_at(now() + try_timeout());
+  // An attempt that is repeated beside another shares the time that is left to that one.
+  if (try_timeout() != Duration{} && !(hedge_ && hedge_->is_open())) wake_at(now() + try_timeout());
   const bool hedges = settings()->hedge != model::Hedge{} && tries_ == 1 && body_.is_within_retry_limit() &&
                       request_.head.upgrade.empty() && idempotency_of(request_.head) != Idempotency::None &&
                       !calls_.is_login(request_.head);

@@ -25,7 +25,8 @@ class HttpHedge final : public net::HttpStreamObserver {
 
   // The call's own try has an answer that counts.
   void answered();
-  // The other try is open, and still allowed.
+  [[nodiscard]] bool is_open() const { return server_ != nullptr; }  // the other try
+  // It is also still allowed.
   [[nodiscard]] bool may_answer();
   // The call's own try has failed: the other one is its own now, and is waited for. REQUIRES may_answer().
   void take_over();
