@@ -117,4 +117,24 @@
   M(SyncRestsForEver, "mesh: anti-entropy does not look at what others write") \
   M(QueryWakesOneGroup, "mesh: a new catalog wakes the blocking queries for one thing only") \
   M(QueryNotAwaitingCopy, "mesh: a query is answered before the agent's copy is as new as the servers said") \
-  M(KeyWakesOneRead, "mesh: a change of a key wakes one blocking read of it")
+  M(KeyWakesOneRead, "mesh: a change of a key wakes one blocking read of it") \
+  M(ProxyTimedOutPostResent, "proxy: a request whose attempt timed out counts as not delivered") \
+  M(ProxyOneRetryTooMany, "proxy: a request gets one more retry than its limit") \
+  M(ProxyRepeatsUnlimited, "proxy: the free repeat after a stale connection is never used up") \
+  M(ProxyBackoffKeepsTried, "proxy: instances that were tried stay excluded after a backoff") \
+  M(ProxyReplayLosesTrailers, "proxy: a replayed request has no trailers") \
+  M(ProxyReplayOnlyLastPiece, "proxy: each piece of a request body overwrites the replay buffer") \
+  M(ProxyBackoffBodyNotHeld, "proxy: the request body is not held during a backoff") \
+  M(ProxyResponseWindowLeaks, "proxy: only the last blocked piece of a response returns its flow-control credit") \
+  M(ProxyTruncationHidden, "proxy: a broken response ends with trailers even if it is not gRPC") \
+  M(ProxyRefusedIsDelivered, "proxy: a stream that was reset with REFUSED_STREAM counts as delivered") \
+  M(ProxyLostUploadHidden, "proxy: a reset after an early success response does not fail the upload") \
+  M(ProxyResetHedgeKept, "proxy: a hedged attempt that was reset still counts as open") \
+  M(ProxyFullTimeoutForwarded, "proxy: each attempt is sent the full timeout instead of the remaining time") \
+  M(ProxyTryTimeoutKept, "proxy: the try timeout keeps running after the response headers") \
+  M(ProxyDownloadIsIdle, "proxy: response data does not restart the idle timeout") \
+  M(ProxyLongerTimeoutWins, "proxy: the longer of the caller's and the service's timeouts applies") \
+  M(ProxyFirstRetryFree, "proxy: a first retry bypasses the retry budget even if the instance is not ejected") \
+  M(ProxyPendingSlotKept, "proxy: a request still counts as pending after it gets a connection") \
+  M(ProxyBreakerSlotDropped, "proxy: a request releases its circuit breaker slot as soon as it is admitted") \
+  M(ProxyDeliveredBodyRetained, "proxy: a large body stays in memory after another agent reports its delivery")

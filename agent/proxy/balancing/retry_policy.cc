@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/mutant.h"
+
 namespace mesh::proxy {
 namespace {
 
@@ -22,7 +24,8 @@ Setback::Kind setback_kind(const AcceptTimeout& timeout, const ProxyLimits& limi
 RetryDecision RetryPolicy::decide(const Setback& setback, const RetryFacts& call) {
   using enum RetryAction;
   using Kind = Setback::Kind;
-  if (setback.stale && call.replayable && !std::exchange(repeated_, true)) return {Repeat};
+  if (setback.stale && call.replayable && !std::exchange(repeated_, !MESH_MUTANT(ProxyRepeatsUnlimited)))
+    return {Repeat};
   const bool may_resend = call.replayable && (!setback.delivered || call.idempotency != Idempotency::None);
 
   if (setback.kind == Kind::Silent) {
@@ -47,7 +50,8 @@ RetryDecision RetryPolicy::decide(const Setback& setback, const RetryFacts& call
 }
 
 RetryDecision RetryPolicy::take_retry(const RetryFacts& call, RetryAction granted, RetryAction denied) {
-  if (retries_ >= call.retries_max) return {denied};
+  if (MESH_MUTANT(ProxyOneRetryTooMany) ? retries_ > call.retries_max : retries_ >= call.retries_max)
+    return {denied};
   if (call.budget != nullptr && !call.budget->take(call.now))
     return {denied, RetryDecision::Retry::OverBudget};
   ++retries_;

@@ -4,6 +4,7 @@
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/worker_context.h"
+#include "base/mutant.h"
 #include "model/routing/routed_path.h"
 #include "net/http/grpc_web.h"
 
@@ -183,7 +184,7 @@ Step BreakerStage::operator()(StageContext& context) {
   const BreakerKind kind = adaptive ? BreakerKind::AdaptiveRequests : BreakerKind::Requests;
   auto slot = context.take_breaker_slot(kind, max);
   if (slot.ok()) {
-    slot_ = std::move(*slot);
+    if (!MESH_MUTANT(ProxyBreakerSlotDropped)) slot_ = std::move(*slot);
     return Step::Continue;
   }
   std::string text = slot.error().message;

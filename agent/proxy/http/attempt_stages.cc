@@ -10,6 +10,7 @@
 #include "agent/proxy/http/local_response.h"
 #include "agent/proxy/transport/caller_header.h"
 #include "agent/proxy/worker_context.h"
+#include "base/mutant.h"
 #include "federation/peer_trust.h"
 #include "net/http/headers.h"
 
@@ -44,7 +45,9 @@ net::HttpRequest head_to_forward(const StageContext& context, bool to_applicatio
   head.headers.remove_if(
       [=](const auto& field) { return stays_here(field.first, may_be_mirror, to_application); });
   if (context.call.deadline() != kNever && in.upgrade.empty())
-    tell_time_left(head.headers, context.call.deadline() - context.worker.loop().now());
+    tell_time_left(head.headers, MESH_MUTANT(ProxyFullTimeoutForwarded)
+                                     ? context.call.terms().timeout
+                                     : context.call.deadline() - context.worker.loop().now());
   return head;
 }
 

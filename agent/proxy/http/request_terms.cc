@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "base/mutant.h"
 #include "base/text/integer.h"
 #include "net/http/grpc_web.h"
 #include "net/rpc/rpc_grpc.h"
@@ -26,7 +27,7 @@ std::optional<Duration> grpc_time_in(const net::HttpHeaders& headers) {
 }
 
 void shorten(RequestTerms& terms, Duration asked) {
-  if (terms.timeout != Duration{} && terms.timeout <= asked) return;
+  if (terms.timeout != Duration{} && (MESH_MUTANT(ProxyLongerTimeoutWins) ? terms.timeout >= asked : terms.timeout <= asked)) return;
   terms.timeout = std::max(asked, Duration(1));
   terms.timeout_is_callers = true;
 }

@@ -4,6 +4,7 @@
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/transport/program_dial.h"
 #include "agent/proxy/worker_context.h"
+#include "base/mutant.h"
 #include "base/text/time_text.h"
 
 namespace mesh::proxy {
@@ -15,7 +16,7 @@ void HttpCall::server_reset(net::HttpReset reset) {
     const bool lost = !reset.orderly && status() < 300;  // the client believes that its upload is succeeding
     // Such a client may send its next request instead of the body.
     const bool withheld = sent() == 0 && client_->has_own_connection() && request_.head.headers.get("expect");
-    if (lost || withheld) client_->fail_upload();
+    if ((lost && !MESH_MUTANT(ProxyLostUploadHidden)) || withheld) client_->fail_upload();
     return finish({});
   }
   if (current_.half_closed) return client_left("the client has closed the connection");
@@ -40,7 +41,7 @@ void HttpCall::attempt_reset(net::HttpReset reset) {
   const Setback setback{moves    ? Kind::Unreachable
                         : blamed ? Kind::Failed
                                  : Kind::Final,
-                        reached && !refused, stale};
+                        reached && (!refused || MESH_MUTANT(ProxyRefusedIsDelivered)), stale};
   if (recover(setback, report, moves || blamed ? Blame::Instance : Blame::No)) return;
   if (!code) return refuse(report);
   if (!blamed) feedback().returned_error();
@@ -145,7 +146,7 @@ void HttpCall::not_delivered(Setback::Kind kind, const EndReport& why) {
 }
 
 void HttpCall::failed_here(const EndReport& why) {
-  if (!recover({Setback::Kind::Failed, true}, why)) refuse(why);
+  if (!recover({Setback::Kind::Failed, !MESH_MUTANT(ProxyTimedOutPostResent)}, why)) refuse(why);
 }
 
 // False: the request stays with the current attempt, to wait or to fail.
@@ -176,9 +177,9 @@ bool HttpCall::recover(const Setback& setback, const EndReport& why, Blame blame
     case Backoff:
       feedback().end_span(why);
       current_.instance.clear();
-      instances_.start_over();
+      if (!MESH_MUTANT(ProxyBackoffKeepsTried)) instances_.start_over();
       enter(Phase::Delayed);
-      hold_body();
+      if (!MESH_MUTANT(ProxyBackoffBodyNotHeld)) hold_body();
       wake_at(now() + retry_.backoff(calls_.worker_.rng()));
       break;
   }
@@ -193,7 +194,8 @@ RetryFacts HttpCall::retry_facts(const Setback& setback, ReasonCode reason) {
   // An instance that stalls or dies fails all its requests together, often more than the budget holds. Once
   // it is ejected, it gets no first attempts but probes, so moving those requests cannot multiply the
   // service's load.
-  const bool stranded = tries_ == 1 && instances_.chosen().use.ejected();
+  const bool stranded =
+      tries_ == 1 && (instances_.chosen().use.ejected() || MESH_MUTANT(ProxyFirstRetryFree));
   return {
       .now = now(),
       .idempotency =

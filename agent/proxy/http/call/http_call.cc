@@ -4,6 +4,7 @@
 #include "agent/proxy/http/client_address.h"
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/worker_context.h"
+#include "base/mutant.h"
 #include "base/prefetch.h"
 #include "net/http/grpc_web.h"
 #include "net/http/websocket.h"
@@ -238,7 +239,7 @@ void HttpCall::send_kept() {
 }
 
 void HttpCall::ServerSide::on_connection() {
-  call.current_.waits.release();
+  if (!MESH_MUTANT(ProxyPendingSlotKept)) call.current_.waits.release();
   call.current_.silent = false;
   call.current_.asked = call.now();
   call.note_delivery();
@@ -331,7 +332,7 @@ void HttpCall::note_delivery() {
 void HttpCall::ServerSide::on_probe(net::Http2Probe probe) {
   if (call.is_remote() && call.awaits_response() && call.sent() > kReplayBytesMax &&
       !std::exchange(call.current_.delivered, true))
-    return call.body_.end_retention();
+    return MESH_MUTANT(ProxyDeliveredBodyRetained) ? void() : call.body_.end_retention();
   if (call.client_) call.client_->probe(std::move(probe));
 }
 
@@ -349,7 +350,7 @@ void HttpCall::request_ended(net::HttpHeaders trailers) {
   for (const auto& filter : stages_.filters) filter->on_request_end(trailers);
   if (ends_ && !has_switched()) return;
   record_.on_request_end(calls_.worker_.loop().turn_began());
-  body_.trailers() = trailers;
+  if (!MESH_MUTANT(ProxyReplayLosesTrailers)) body_.trailers() = trailers;
   server_->end(std::move(trailers));
   if (phase_ == Phase::Forwarding) return await_answer();
   if (phase_ == Phase::Uploading) finish({});
@@ -409,7 +410,7 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   }
 
   enter(Phase::Responding);
-  if (timeouts_.has_step()) wake_at(kNever);
+  if (timeouts_.has_step() && !MESH_MUTANT(ProxyTryTimeoutKept)) wake_at(kNever);
   if (hedge_) hedge_->answered();
   hedge_.reset();
   body_.on_response();
@@ -486,7 +487,7 @@ void HttpCall::switch_protocol(net::HttpResponse answer) {
 
 void HttpCall::answer_data(ByteView data) {
   if (response_.has_ended()) return server_->consume(data.size());  // an error that became a gRPC status
-  moved();
+  if (!MESH_MUTANT(ProxyDownloadIsIdle)) moved();
   calls_.share_server(*server_, data.size());
   calls_.received(data.size());
   ResponseWriter::Written written = response_.write(data);

@@ -5,6 +5,7 @@
 
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/worker_context.h"
+#include "base/mutant.h"
 
 namespace mesh::proxy {
 
@@ -75,7 +76,7 @@ void HttpHedge::on_reset(net::HttpReset reset) {
   if (reset.again != net::HttpReset::Again::Here && blames_instance(reset, call_.is_grpc()))
     feedback().failed(reset_report(std::move(reset), now_));
   now_.release();
-  server_.reset();
+  if (!MESH_MUTANT(ProxyResetHedgeKept)) server_.reset();
 }
 
 void HttpHedge::take_over() {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/mutant.h"
 #include "base/text/time_text.h"
 #include "net/http/headers.h"
 #include "net/loop/loop.h"
@@ -120,6 +121,7 @@ void RequestBody::retain(std::size_t bytes, ByteQuota& quota, const std::string&
 
 void RequestBody::forward(ByteView data, net::HttpStream& server) {
   forwarded_bytes_ += data.size();
+  if (MESH_MUTANT(ProxyReplayOnlyLastPiece)) replay_.clear();
   if (replayable_) replay_.append(data);
   if (server.send(data))
     consume(data.size());

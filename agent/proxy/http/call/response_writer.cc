@@ -4,6 +4,7 @@
 
 #include "agent/proxy/http/cache_control.h"
 #include "agent/proxy/http/call/attempt_outcome.h"
+#include "base/mutant.h"
 #include "net/http/grpc_web.h"
 #include "net/rpc/rpc_grpc.h"
 
@@ -65,6 +66,7 @@ ResponseWriter::Written ResponseWriter::write(ByteView data) {
   const GoingAway::Passing passing = going_away_ ? going_away_->pass(data) : GoingAway::Passing{data};
   const bool has_room = stream_->send(passing.data);
   if (!passing.close.empty()) stream_->send(passing.close);
+  if (MESH_MUTANT(ProxyResponseWindowLeaks) && !has_room) owed_ = 0;
   (has_room ? written.consumed : owed_) += size;
   return written;
 }
@@ -125,7 +127,9 @@ bool ResponseWriter::abort(int grpc_status, const EndReport& report) {
 // No reset means UNAVAILABLE, so these trailers follow even a partial message. gRPC-Web carries its trailers
 // in the body, where they cannot.
 bool ResponseWriter::abort_unavailable(const EndReport& report) {
-  if (ended_ || !messages_ || (client_ == Client::GrpcWeb && !messages_->between_messages())) return false;
+  if (ended_ || (!messages_ && !MESH_MUTANT(ProxyTruncationHidden)) ||
+      (client_ == Client::GrpcWeb && !messages_->between_messages()))
+    return false;
   end_with_grpc_status(net::grpc_status_of(Code::Unavailable), report);
   return true;
 }
