@@ -128,7 +128,10 @@ void HttpCall::step_timed_out() {
 }
 
 void HttpCall::out_of_time(EndReport report) {
-  if (waits_in_silence()) report = silence_report(current_);
+  if (waits_in_silence()) {
+    report = silence_report(current_);
+    server_.reset();  // which tells a calling agent not to come back
+  }
   if (instance_has_all()) feedback().failed(report);
   break_off(std::move(report), Code::Timeout);
 }
