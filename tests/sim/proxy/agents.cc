@@ -149,10 +149,9 @@ std::vector<std::string> Agents::resources_in_use(bool connections) const {
     for (std::size_t instance = 0; instance < world_.scenario.instances.size(); ++instance)
       note(is_taken(*budgets.inbound.of(instance_id(instance)), BreakerKind::Connections), "an inbound slot");
     proxy::WorkerContext& context = host.worker.context();
-    if (const std::size_t quota = context.limits().collected_bytes_max; quota != 0) {
+    if (const std::size_t quota = context.limits().collected_bytes_max; quota != 0)
       note(!context.collected_bodies().has_room("", quota - 1), "the quota of collected bodies");
-      note(!context.retained_bodies().has_room("", quota / 2 - 1), "the quota of retained bodies");
-    }
+    note(number == 0 && retains_a_body(), "the quota of retained bodies");
     note(budgets.queue->total() != 0, "the buffer budget");
     note(budgets.queue->windows.used != 0, "the budget of HTTP/2 windows");
     model::OpenCalls calls;
@@ -164,6 +163,12 @@ std::vector<std::string> Agents::resources_in_use(bool connections) const {
     note(!budgets.connections.take(party, 1).ok(), "the connection budget");
   }
   return used;
+}
+
+bool Agents::retains_a_body() const {
+  proxy::WorkerContext& context = parts_->hosts.front()->worker.context();
+  const std::size_t quota = context.limits().collected_bytes_max / 2;
+  return quota != 0 && !context.retained_bodies().has_room("", quota - 1);
 }
 
 SourceCounts Agents::counts() const {

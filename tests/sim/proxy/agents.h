@@ -30,6 +30,7 @@ class Agents {
 
   // The budgets and slots that are in use. With `connections`, those of idle connections count too.
   [[nodiscard]] std::vector<std::string> resources_in_use(bool connections) const;
+  [[nodiscard]] bool retains_a_body() const;  // the source does
   [[nodiscard]] SourceCounts counts() const;
 
  private:

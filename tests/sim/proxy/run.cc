@@ -17,6 +17,7 @@ namespace {
 constexpr Duration kRunTimeMax = minutes(20);     // more than all delays of a scenario together
 constexpr Duration kKeepaliveTime = seconds(45);  // until TCP gives up on a lost host
 constexpr Duration kSettleTime = seconds(1);
+constexpr Duration kReportTime = milliseconds(200);  // of a delivery, apart from the network
 constexpr Duration kDrainTimeMax = minutes(2);
 
 class Run {
@@ -29,6 +30,7 @@ class Run {
   void begin(const Trouble& trouble);
   void end(const Trouble& trouble);
   void settle();
+  void check_retention() const;
   void check_resources(bool connections) const;
 
   const Scenario scenario_;
@@ -62,6 +64,8 @@ Run::Run(std::uint64_t seed)
     clock_.at(trouble.during.from, [this, &trouble] { begin(trouble); });
     clock_.at(trouble.during.until, [this, &trouble] { end(trouble); });
   }
+  if (std::ranges::all_of(scenario_.troubles, &Trouble::is_of_instance))
+    for (const int second : {1, 2, 4}) clock_.at(seconds(second), [this] { check_retention(); });
 }
 
 void Run::begin(const Trouble& trouble) {
@@ -95,6 +99,19 @@ void Run::settle() {
     agents_.run(until + kSettleTime - clock_.now());
     until = clock_.now();
   } while (!agents_.resources_in_use(false).empty() && until < kRunTimeMax);
+}
+
+// The source keeps a large body only until it learns that an application has it.
+void Run::check_retention() const {
+  const Time known = clock_.now() - 2 * scenario_.network_delay - kReportTime;
+  const auto is_delivered = [known](const Call& call) {
+    if (call.upload.offered == 0 || call.responded_at <= known) return true;
+    if (call.arrivals.empty()) return false;
+    const Arrival& last = call.arrivals.back();
+    return last.request_ended_at <= known && last.over_at() == kNoTime && !last.was_refused();
+  };
+  if (std::ranges::all_of(history_.calls, is_delivered) && agents_.retains_a_body())
+    report_broken(Invariant::Leak, "a body is still retained after its delivery");
 }
 
 void Run::check_resources(bool connections) const {
