@@ -220,8 +220,10 @@ void check_timing(const Evidence& evidence) {
   }
   const bool may_be_full = evidence.settings.instance_connections_max != 0;
   const Time first = call.arrivals.empty() ? kNoTime : call.arrivals.front().at;
-  const bool denial_may_wait = !evidence.request.authorized && evidence.may_be_hedged();  // for the hedge
-  if (!may_be_full && !denial_may_wait && !evidence.may_have_unseen_attempts())
+  // A denial waits for the hedged attempt, and a half-close keeps only that one.
+  const bool waits_for_hedge =
+      (!evidence.request.authorized || evidence.request.half_closes) && evidence.may_be_hedged();
+  if (!may_be_full && !waits_for_hedge && !evidence.may_have_unseen_attempts())
     expect_by(evidence, Invariant::Progress, evidence.filtered_at() + evidence.slack, first,
               "the first attempt");
   if (first < evidence.request.start + evidence.settings.injected_delay)

@@ -171,7 +171,8 @@ bool HttpCall::recover(const Setback& setback, const EndReport& why, Blame blame
       break;
     case Yield:
       enter(Phase::Forwarding);
-      hedge_->take_over();
+      hedge_->take_over(setback.kind == Setback::Kind::Busy || setback.kind == Setback::Kind::Silent);
+      if (current_.silent) server_silent();  // the stream reports that only once
       break;
     case Move:
     case Postpone:

@@ -65,11 +65,15 @@ void HttpHedge::on_answer(net::HttpResponse answer, bool ends) {
 
 void HttpHedge::on_connection() {
   now_.waits.release();
+  now_.silent = false;
   now_.asked = calls_.worker().loop().now();
 }
 
 // The try continues, since the call's own may fail.
-void HttpHedge::on_silence() { feedback().avoid_instance(silence_report(now_)); }
+void HttpHedge::on_silence() {
+  now_.silent = true;
+  feedback().avoid_instance(silence_report(now_));
+}
 
 void HttpHedge::on_reset(net::HttpReset reset) {
   // A connection that was at its end is no fault of the instance.
@@ -79,9 +83,9 @@ void HttpHedge::on_reset(net::HttpReset reset) {
   if (!MESH_MUTANT(ProxyResetHedgeKept)) server_.reset();
 }
 
-void HttpHedge::take_over() {
+void HttpHedge::take_over(bool was_slow) {
   change_places();
-  call_.instances().exclude_too(instances_);
+  if (!was_slow) call_.instances().exclude_too(instances_);
   now_.release();
   server_.reset();
 }

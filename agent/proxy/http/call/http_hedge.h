@@ -29,7 +29,8 @@ class HttpHedge final : public net::HttpStreamObserver {
   // It is also still allowed.
   [[nodiscard]] bool may_answer();
   // The call's own try has failed: the other one is its own now, and is waited for. REQUIRES may_answer().
-  void take_over();
+  // was_slow: its instance may be tried again, should the other one be no better.
+  void take_over(bool was_slow);
   // Both took too long: the call's own is the older one from here on, which is to blame.
   void time_passed();
 
