@@ -14,8 +14,8 @@ proxy_sim = executable('proxy_sim', 'agents.cc', 'handshake.cc', 'main.cc', 'sna
   include_directories: root, implicit_include_directories: false, cpp_pch: pch, link_with: proxy_sim_lib,
   dependencies: [agent_proxy, liburing, dependency('dl'), shared_pch])
 
-# A seed takes under 5 ms unoptimized, and about twice that with sanitizers.
-seeds = get_option('b_sanitize') == 'none' ? '10000' : '4000'
+# A seed takes under 5 ms unoptimized, and about three times that with sanitizers.
+seeds = get_option('b_sanitize') == 'none' ? '10000' : '3000'
 test('sim_proxy', proxy_sim, args: ['--stop-at-failure', '--seeds', seeds], suite: 'sim', timeout: 300)
 test('sim_proxy_is_deterministic', proxy_sim, args: ['--stop-at-failure', '--first', '100001', '--seeds', '200', '--twice'],
   suite: 'sim', timeout: 300)
