@@ -86,7 +86,8 @@ class Causes {
     if (instance_idled_) add_cut_by_destination();
     timer_fired_ = idled || seen_.deadline_may_have_passed(end_);
     const bool is_silent = waits_for_local_instance() && end_ > seen_.filtered_at() + seconds(2) &&
-                           seen_.scenario.instances.size() == 1 && seen_.retries() == 0;
+                           seen_.scenario.instances.size() == 1 && seen_.retries() == 0 &&
+                           settings_.instance_connect_timeout == Duration{};
     add(!is_silent && seen_.deadline_may_have_passed(end_),
         {"ANSWER_TIMEOUT", 504, kGrpcDeadlineExceeded, true});
     add(!is_silent && idled, {"IDLE_TIMEOUT", 504, kGrpcDeadlineExceeded, true});

@@ -124,7 +124,7 @@ void check_continue(const Evidence& seen) {
   const Time started = std::min(call.continued_at, call.responded_at);
   if (seen.settings.collects_bodies)
     return expect_by(seen, Invariant::Progress, seen.request.start + seen.slack, started, "100 Continue");
-  if (call.arrivals.size() != 1) return;
+  if (call.arrivals.size() != 1 || call.arrivals.front().was_refused()) return;
   const Arrival& arrival = call.arrivals.front();
   const Time sent = seen.is(Protocol::Http1) ? arrival.continued_at
                                              : std::min(arrival.continued_at, arrival.at + kContinueTime);
