@@ -6,6 +6,8 @@
 namespace mesh::proxy_sim {
 namespace {
 
+constexpr Duration kBackoffTime = milliseconds(100);  // before the third retry
+
 struct Range {
   std::size_t least = 0;
   std::size_t most = 0;
@@ -46,7 +48,7 @@ void count_failed_attempts(const Evidence& seen, Range& failed) {
   // The deadline may end a retry that has not arrived yet.
   failed.add(false, seen.retries() != 0 && !call.arrivals.empty() &&
                         seen.deadline_may_have_passed(call.decided_at()) &&
-                        call.arrivals.back().over_at() + seen.slack >= seen.deadline() &&
+                        call.arrivals.back().over_at() + seen.slack + kBackoffTime >= seen.deadline() &&
                         seen.settings.try_timeout != Duration{});
   // The source cannot tell another host's authorizer from its application.
   for (const Arrival& query : call.queries)

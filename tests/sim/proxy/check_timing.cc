@@ -201,6 +201,8 @@ void check_move(const Evidence& seen) {
   if (seen.settings.instance_connect_timeout != Duration{} || seen.met(Kind::Drain) || seen.met(Kind::Denied))
     return;
   if (seen.met_network_trouble() && seen.request.method != "GET") return;
+  const Duration try_timeout = seen.settings.try_timeout;  // it includes another host's authorizer
+  if (try_timeout != Duration{} && seen.request.authorizer_delay + seen.slack >= try_timeout) return;
   const Time ready = std::max(seen.filtered_at(), call.upload.ended_at);
   const auto obstacles = static_cast<std::int64_t>(seen.scenario.instances.size() - 1);
   const bool is_silent = seen.met_network_trouble() || seen.met(Kind::QueueFull);

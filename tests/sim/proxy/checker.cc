@@ -156,7 +156,7 @@ void check_retry_budget(const Record& record) {
       if (before.broken_at != kNoTime || !seen.is_calm()) continue;
       const bool may_be_ejected = number == 1 && record.scenario.instances.size() > 1;
       if (may_be_ejected && before.responded_at <= call.arrivals[1].at) continue;
-      span = {std::min(span.from, before.at), std::max(span.until, call.arrivals[number].at)};
+      span = {std::min(span.from, seen.request.start), std::max(span.until, call.arrivals[number].at)};
       ++extra_copies;
     }
   }
