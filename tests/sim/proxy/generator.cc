@@ -178,7 +178,7 @@ void Generator::slow_accept() {
     out_.troubles.push_back({Kind::Gap, out_.instances[0], {millis(800, 1000), millis(1300, 1800)}});
 }
 
-// Requests are under way, or arrive on open connections, when a host stops responding.
+// Requests are in flight, or arrive on open connections, when a host stops responding.
 void Generator::silent_host() {
   out_.instances = one_of<std::vector<std::size_t>>({{1}, {1, 0}, {1, 2}, {1, 2}, {1, 1, 2}});
   out_.hosts = std::ranges::max(out_.instances) + 1;
