@@ -86,6 +86,7 @@ FAMILIES = {
     "icecast": "server_applications.Icecast",
     "lighttpd": "server_applications.Lighttpd",
     "hypercorn": "server_applications.Hypercorn",
+    "mediawiki": "mediawiki.onboarding.Onboarding",
     "legacy-postgresql": "legacy_applications.Postgresql",
     "legacy-mariadb": "legacy_applications.Mariadb",
     "legacy-redis": "legacy_applications.Redis",
