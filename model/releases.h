@@ -78,7 +78,10 @@ inline constexpr std::array kReleases = {
   F(kUdpLevel, 5, "UDP through the mesh")                                                                   \
   F(kPortRangesLevel, 5, "port ranges")                                                                     \
   F(kPreserveClientIpLevel, 5, "preserve_client_ip")                                                        \
-  F(kDirectServicesLevel, 5, "dialed_directly in a service definition")
+  F(kDirectServicesLevel, 5, "dialed_directly in a service definition")                                     \
+  F(kAllowedServicesLevel, 6, "a member's allowed services can be changed")                                 \
+  F(kProtectionLevel, 6, "an intention can close its service's ports")                                      \
+  F(kCallerRecordLevel, 6, "the record of callers has direct connections, and states its gaps")
 
 #define MESH_FEATURE_CONSTANT(name, level, summary) inline constexpr std::uint32_t name = level;
 MESH_FEATURES(MESH_FEATURE_CONSTANT)

@@ -10,6 +10,7 @@
 
 #include "base/schema/message.h"
 #include "model/policy/jwt_provider.h"
+#include "model/policy/protection.h"
 #include "model/row.h"
 
 namespace mesh::model {
@@ -79,6 +80,7 @@ struct Permission {
   F(13, std::optional<JwtRequirement>, jwt, "JWT", "every request needs such a token, too", kOmitEmpty | kConsulSecurity) \
   F(14, std::optional<bool>, all_nodes, "AllNodes", "true: node/* is a wildcard; see is_inactive", kOmitEmpty) \
   F(15, std::uint64_t, position, "Position", "orders the sources of service-intentions; 0: last", kHidden, kOptionalSince4) \
+  F(16, std::optional<Protection>, protection, "Protection", "with the source *; a write that omits it retains the stored one", kOmitEmpty) \
   F(99, bool, imported, "Imported", "copied from Consul by a migration", kHidden) \
   MESH_ROW_FIELDS(F)
 struct Intention {

@@ -6,6 +6,7 @@
 #include "model/policy/rule_source.h"
 #include "model/routing/http_match.h"
 #include "model/names.h"
+#include "model/service/service.h"
 
 namespace mesh::model {
 
@@ -42,10 +43,45 @@ bool has_same_effect(const Intention& a, const Intention& b) {
          a.permissions == b.permissions && a.jwt == b.jwt;
 }
 
+Status check_protection(const Intention& rule) {
+  if (!rule.protection) return {};
+  if (rule.source != kAnyService || rule.destination == kAnyService)
+    return error(Code::Invalid, "Protection is valid only in an intention from * to one service");
+  return check_protection_exceptions(rule.protection->except);
+}
+
 }  // namespace
+
+Status check_protection_exceptions(const std::vector<std::string>& networks) {
+  if (networks.size() > kExposureExceptMax)
+    return error(Code::Invalid, "a service can have at most {} exceptions; combine them into networks", kExposureExceptMax);
+  for (const std::string& network : networks)
+    if (!is_network(network))
+      return error(Code::Invalid, "the exception \"{}\" is not an IP address or a network such as 10.9.0.0/16", network.substr(0, kServiceAddressMax));
+  return {};
+}
+
+EarlierAction earlier_action_of(const Intention& rule) {
+  if (rule.audit) return EarlierAction::Audit;
+  return rule.action == IntentionAction::Allow ? EarlierAction::Allow : EarlierAction::Deny;
+}
+
+void settle_protection(Intention& rule, const Intention* stored, WallTime now) {
+  const Protection* before = stored != nullptr && stored->protection ? &*stored->protection : nullptr;
+  if (!rule.protection) {
+    if (before == nullptr || rule.source != kAnyService || !same_name(rule.destination, stored->destination)) return;
+    rule.protection = *before;
+    if (!has_same_effect(rule, *stored)) rule.protection->earlier_action = earlier_action_of(rule);
+  } else if (rule.protection->stage == ProtectionStage::Open) {
+    rule.protection.reset();
+  } else {
+    rule.protection->since = before != nullptr ? before->since : now;
+  }
+}
 
 Status check_rule(const Intention& intention) {
   RegexScope bounded(kEntryRegexCostMax);
+  MESH_TRY_STATUS(check_protection(intention));
   if (intention.action == IntentionAction::Audit || (intention.audit && intention.action != IntentionAction::Allow))
     return error(Code::Invalid, "an audit intention allows traffic: set Action to allow and Audit to true");
   if (intention.permissions.size() > kPermissionsMax)

@@ -21,4 +21,10 @@ namespace mesh::model {
 // Tells the user why the rule is inactive and what to do about it.
 [[nodiscard]] std::string inactive_rule_text(const Intention& rule);
 
+[[nodiscard]] Status check_protection_exceptions(const std::vector<std::string>& networks);
+[[nodiscard]] EarlierAction earlier_action_of(const Intention& rule);
+// For the state machine. Consul's clients know no protection, so a write without one retains the stored one. If it
+// changes the rule's effect, an undo then leaves that change in place. `stored` may be null.
+void settle_protection(Intention& rule, const Intention* stored, WallTime now);
+
 }  // namespace mesh::model

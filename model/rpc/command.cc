@@ -49,6 +49,7 @@ std::uint32_t kind_level(CommandKind kind) {
 
 std::uint32_t intention_level(const IntentionUpsertCommand& body) {
   const Intention& rule = body.intention;
+  if (rule.protection) return kProtectionLevel;
   if (body.cas || rule.all_nodes.value_or(false) || RuleSource::parse(rule.source).is_qualified()) return 3;
   const bool uses_jwt = rule.jwt || std::ranges::any_of(rule.permissions, [](const Permission& one) { return one.jwt.has_value(); });
   return body.only_new || rule.audit || !rule.updated_by.empty() || uses_jwt ? 2 : 1;

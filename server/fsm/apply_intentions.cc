@@ -1,4 +1,5 @@
 // Intentions.
+#include "model/policy/intention_check.h"
 #include "model/policy/rule_source.h"
 #include "server/state/agent_levels.h"
 #include "server/fsm/apply.h"
@@ -26,9 +27,11 @@ Result<Applied> apply(Transaction& tx, const model::IntentionUpsertCommand& body
   next.modify_index = existing != nullptr ? existing->modify_index : 0;
   next.updated_by = existing != nullptr ? existing->updated_by : std::string();
   if (next.position == 0 && existing != nullptr) next.position = existing->position;
+  settle_protection(next, existing, tx.time());
   const std::string id = next.id;
   if (existing != nullptr && next == *existing) return Applied{true, id};
   if (wildcard) MESH_TRY_STATUS(check_agents_enforce(tx.state(), model::kNodeWildcardLevel, "rules for node/*"));
+  if (next.protection) MESH_TRY_STATUS(check_agents_enforce(tx.state(), model::kProtectionLevel, "the protection of a service"));
   next.updated_by = body.intention.updated_by;
   next.updated_at = tx.time();
   tx.upsert(model::kTableIntentions, id, std::move(next), existing);
@@ -43,6 +46,9 @@ Result<Applied> apply(Transaction& tx, const model::IntentionDeleteCommand& body
       body.id.empty() ? before.intention_between(body.source, body.destination) : before.intention(body.id);
   if (body.cas && (found == nullptr || *body.cas != found->modify_index)) return Applied{false, {}};
   if (found == nullptr) return error(Code::NotFound, "no such intention");
+  // A tool that manages a service's intentions, and knows no protection, must not reopen its ports unnoticed.
+  if (found->protection && found->protection->stage == model::ProtectionStage::Protected)
+    return error(Code::Conflict, "the intention * -> {0} protects {0}; retain it, or run 'meshctl protect --undo {0}' first", found->destination);
   tx.erase(model::kTableIntentions, found->id);
   return Applied{true, found->id};
 }

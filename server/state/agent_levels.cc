@@ -68,6 +68,12 @@ std::string first_capture_rule(const model::Catalog& catalog, WallTime /*now*/) 
   return {};
 }
 
+std::string first_protection(const model::Catalog& catalog, WallTime /*now*/) {
+  for (const model::Intention* rule : catalog.intentions())
+    if (rule->protection) return "the protection of " + rule->destination;
+  return {};
+}
+
 struct EnforcedRule {
   std::uint32_t level;
   std::string (*find)(const model::Catalog& catalog,
@@ -87,6 +93,7 @@ constexpr std::array kEnforcedRules = {
     EnforcedRule{model::kExtendedCatalogLevel, mesh_entry_rule, 2, "the snapshot's mesh entry"},
     EnforcedRule{model::kPeerFieldsLevel, first_peer_rule, 1},
     EnforcedRule{model::kCaptureNetworksLevel, first_capture_rule, kNotRestored},
+    EnforcedRule{model::kProtectionLevel, first_protection, 5},
 };
 
 std::string entry_rule(const State& state, const model::ConfigEntry& entry, std::uint32_t level) {

@@ -278,6 +278,8 @@ Result<model::Command> rollback_of(const model::Catalog& catalog, const HistoryE
     if (!exists) return model::make_command(model::IntentionDeleteCommand{.source = rule.source, .destination = rule.destination, .by = by, .cas = cas});
     if (catalog.intention(rule.id) == nullptr) rule.id.clear();
     if (is_inactive(rule)) rule.all_nodes = false;
+    const model::Intention* current = catalog.intention_between(rule.source, rule.destination);
+    if (!rule.protection && current != nullptr && current->protection) rule.protection.emplace();  // removes it
     return model::make_command(model::IntentionUpsertCommand{.intention = std::move(rule), .by = by, .cas = cas});
   }
   if (model::is_config_table(entry.table_id)) {
