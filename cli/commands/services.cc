@@ -10,6 +10,7 @@
 #include "cli/hints.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "cli/protect/states.h"
 #include "cli/self.h"
 #include "model/config/config.h"
 #include "model/names.h"
@@ -43,17 +44,18 @@ std::string services_with_health(Invocation& run, const JsonValue& services) {
   std::map<std::string, const JsonValue*> by_name;
   if (summary.ok())
     for (const JsonValue& row : summary->at("Services").items()) by_name[model::fold_name(row.string_at("Name"))] = &row;
-  Table table({"NAME", "STATUS", "PASSING", "TAGS", "PROBLEM"});
+  const ProtectionStates protection(run);
+  Table table({"NAME", "STATUS", "PASSING", "PROTECTION", "TAGS", "PROBLEM"});
   table.order_on_terminal(RowOrder::WorstFirst);
   for (const auto& [name, tags] : services.members()) {
     const auto found = by_name.find(model::fold_name(name));
     if (found == by_name.end() || found->second->string_at("Status").empty()) {
-      table.add({name, "unknown", "-", joined(tags, ","), ""});
+      table.add({name, "unknown", "-", protection.state(name), joined(tags, ","), ""});
       continue;
     }
     const JsonValue& row = *found->second;
     table.add({name, row.string_at("Status"), fmt::format("{}/{}", row.unsigned_at("Passing"), row.unsigned_at("Instances")),
-               joined(tags, ","), row.string_at("Problem")});
+               protection.state(name), joined(tags, ","), row.string_at("Problem")});
   }
   return table.text() + layout_note(service_health_caveat(summary), Tone::Warning, terminal());
 }
@@ -67,9 +69,10 @@ Status list_services(Invocation& run) {
   }
   JsonList rows;
   Table table({"NAME", "TAGS"});
+  const ProtectionStates protection = run.json() ? ProtectionStates(run) : ProtectionStates();
   for (const auto& [name, tags] : services.members()) {
     table.add({name, joined(tags, ",")});
-    rows.push_back(JsonValue(JsonMembers{{"Name", JsonValue(name)}, {"Tags", tags}}));
+    rows.push_back(JsonValue(JsonMembers{{"Name", JsonValue(name)}, {"Tags", tags}, {"Protection", JsonValue(protection.state(name))}}));
   }
   run.show(JsonValue(std::move(rows)), table.text());
   warn_of_problems(run, "", ProblemScope::CallsOrCritical);  // this table has no STATUS
@@ -146,7 +149,7 @@ Status show_service(Invocation& run) {
   const std::vector<std::string> addresses = interactive || !run.has("watch") ? dial_addresses(*client, key, entries) : std::vector<std::string>();
   if (addresses.empty()) return {};
   const std::string line = printable(fmt::format("Address to dial: {}", fmt::join(addresses, ", "))) + "\n";
-  if (interactive) run.print("\n" + line);
+  if (interactive) run.print("\n" + line + (key.is_local() ? ProtectionStates(run).line(name) : ""));
   else fmt::print(stderr, "{}", line);  // programs parse the table
   return {};
 }

@@ -3,8 +3,8 @@
 namespace mesh::cli {
 
 std::vector<std::string_view> first_commands() {
-  return {"cluster init",  "token join",       "join",   "dns enable", "adopt",
-          "services list", "intentions allow", "status", "explain",    "doctor"};
+  return {"cluster init", "token join",       "join",   "dns enable", "adopt", "services list",
+          "protect",      "intentions allow", "status", "explain",    "doctor"};
 }
 
 std::vector<Topic> help_topics() {
@@ -29,7 +29,7 @@ std::vector<Topic> help_topics() {
                      "in a file for 'meshctl apply', or change one with 'meshctl config edit'."},
           {.name = "access",
            .summary = "Allow or deny calls, block egress, manage API tokens, sign in",
-           .nouns = {"intentions", "egress", "acl", "login", "logout"},
+           .nouns = {"protect", "intentions", "egress", "acl", "login", "logout"},
            .advice = "Intentions control calls between services. ACLs control the use of meshctl,\n"
                      "the HTTP API and the web UI."},
           {.name = "encryption",

@@ -1,0 +1,364 @@
+#include "agent/http_api/protect/planner.h"
+
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "agent/http_api/protect/callers.h"
+#include "agent/http_api/protect/service_rules.h"
+#include "model/acl/viewer.h"
+#include "model/policy/rule_source.h"
+#include "model/service/udp_ports.h"
+
+namespace mesh::agent {
+namespace {
+
+using model::CallerNeed;
+using model::Exposure;
+using model::ProtectionStage;
+using NameSet = std::set<std::string, model::NameLess>;
+
+constexpr std::size_t kPlanNamesMax = 10;  // in one sentence
+
+std::string name_list(const NameSet& names) {
+  const std::size_t shown = std::min(names.size(), kPlanNamesMax);
+  const std::string text = fmt::to_string(
+      fmt::join(names.begin(), std::next(names.begin(), static_cast<std::ptrdiff_t>(shown)), ", "));
+  return shown == names.size() ? text : fmt::format("{} and {} more", text, names.size() - shown);
+}
+
+// The hosts of the instances that have a port.
+NameSet serving_hosts(const model::Catalog& catalog, std::string_view service) {
+  NameSet hosts;
+  for (const model::InstanceView& view : catalog.instances_of(service))
+    if (!view.instance->ports.empty() || has_udp_ports(*view.instance)) hosts.insert(view.node->name);
+  return hosts;
+}
+
+bool is_unreachable_directly(const model::HostPorts& host) {
+  return host.exposure == Exposure::Mesh || host.all_local;
+}
+
+class ProtectPlanner {
+ public:
+  ProtectPlanner(const ProtectRequest& request, const model::Catalog& catalog,
+                 const model::FlowsResponse& record, WallTime now)
+      : request_(request),
+        catalog_(catalog),
+        record_(record),
+        now_(now),
+        rules_(catalog, request.service),
+        stored_(rules_.protection()),
+        wanted_(stored_),
+        hosts_(serving_hosts(catalog, request.service)) {
+    wanted_.is_public = request.is_public.value_or(stored_.is_public);
+    wanted_.except = request.except.value_or(stored_.except);
+    for (const model::HostPorts& host : record.ports) ports_.emplace(host.node, &host);
+  }
+
+  Result<model::ServicePlan> run() {
+    if (hosts_.empty() && stored_.stage == ProtectionStage::Open && request_.step != ProtectStep::Undo)
+      return error(Code::NotFound, "{} has no instance with a port; adopt it first", request_.service);
+    plan_ = {
+        .service = request_.service, .stage = stored_.stage, .next = stored_.stage, .hosts = record_.ports};
+    const ServiceRules::Rules enforced = plan_enforced_rules();
+    describe_hosts();
+    describe_record();
+    const bool is_open = stored_.stage == ProtectionStage::Open;
+    if (request_.step == ProtectStep::Undo) {
+      undo();
+    } else if (request_.step == ProtectStep::Observe || (request_.step == ProtectStep::Next && is_open)) {
+      observe();
+    } else {
+      enforce(enforced);
+    }
+    plan_.is_public = wanted_.is_public;
+    plan_.except = wanted_.except;
+    return std::move(plan_);
+  }
+
+ private:
+  [[nodiscard]] CallerInputs caller_inputs() const {
+    const WallTime ignored_before = request_.since == Duration() ? WallTime() : now_ - request_.since;
+    return {catalog_, record_, request_.service, rules_, wanted_, ignored_before};
+  }
+
+  [[nodiscard]] model::Protection at_stage(ProtectionStage stage) const {
+    model::Protection protection = wanted_;
+    protection.stage = stage;
+    return protection;
+  }
+
+  // Also lists the callers.
+  ServiceRules::Rules plan_enforced_rules() {
+    ServiceRules::Rules rules = rules_.enforced(at_stage(ProtectionStage::Protected));
+    const model::IntentionRules without_callers = rules_.compiled(rules);
+    plan_.callers = plan_callers(caller_inputs(), without_callers);
+    for (const model::PlannedCaller& caller : plan_.callers) {
+      // With `force`, a service that still connects directly gets its rule, so that it works once it is
+      // moved.
+      const bool will_move = caller.need == CallerNeed::Restart || caller.need == CallerNeed::Capture;
+      if (caller.need == CallerNeed::Rule ||
+          (will_move && !admits(without_callers, caller.source, request_.service)))
+        rules_.allow(rules, caller.source);
+    }
+    return rules;
+  }
+
+  void describe_hosts() {
+    const bool closes = stored_.stage == ProtectionStage::Protected && !stored_.is_public;
+    plan_.since = stored_.since;
+    for (const std::string& name : hosts_) {
+      const auto found = ports_.find(name);
+      if (found == ports_.end()) {
+        if (stored_.stage != ProtectionStage::Open)
+          plan_.pending.push_back(name + " has not reported its ports");
+        continue;
+      }
+      const model::HostPorts& host = *found->second;
+      if (host.all_local) continue;
+      if (!host.declared) {
+        undeclared_.insert(name);
+        continue;
+      }
+      const Exposure wanted =
+          std::max(*host.declared, closes                                       ? Exposure::Mesh
+                                   : stored_.stage == ProtectionStage::Observed ? Exposure::Count
+                                                                                : Exposure::Open);
+      const std::string cause = host.fault.empty() ? "" : ": " + host.fault;
+      if (host.exposure < wanted && stored_.stage != ProtectionStage::Open) {
+        plan_.pending.push_back(fmt::format(
+            "{} {}{}", name, closes ? "has not closed the ports" : "is not counting connections", cause));
+      } else if (host.exposure == Exposure::Mesh && wanted != Exposure::Mesh) {
+        plan_.pending.push_back(fmt::format("{} has not reopened the ports{}", name, cause));
+      } else if (stored_.stage == ProtectionStage::Observed && host.counted_since == WallTime()) {
+        plan_.pending.push_back(fmt::format("the callers of {} are not being identified yet", name));
+      }
+      if (stored_.stage == ProtectionStage::Observed) plan_.since = std::max(plan_.since, host.counted_since);
+    }
+    if (stored_.stage != ProtectionStage::Open && plan_.pending.empty())
+      plan_.observed = std::max(now_ - plan_.since, Duration());
+  }
+
+  [[nodiscard]] bool is_down(const model::Node& node) const {
+    const model::Check* check = catalog_.check(node.id, model::kSerfHealth);
+    return check != nullptr && check->status == model::CheckStatus::Critical;
+  }
+
+  void describe_record() {
+    if (!record_.coverage)
+      plan_.gaps.emplace_back("the leader runs an older release, and cannot tell what it lacks");
+    if (record_.coverage)
+      for (const model::RecordGap& gap : record_.coverage->gaps) plan_.gaps.push_back(gap.text);
+    if (!undeclared_.empty())
+      plan_.gaps.push_back(
+          fmt::format("no file on {} declares its ports, so they can be neither watched nor closed; "
+                      "run 'meshctl adopt' there",
+                      name_list(undeclared_)));
+    NameSet calling;
+    for (const model::PlannedCaller& caller : plan_.callers) {
+      calling.insert(caller.node);
+      for (const model::InstanceView& view : catalog_.instances_of(caller.source))
+        calling.insert(view.node->name);
+    }
+    NameSet down_callers;
+    std::size_t down_others = 0;
+    for (const model::Node* node : catalog_.nodes()) {
+      if (!host_supports(*node, model::kProtectionLevel)) outdated_.insert(node->name);
+      if (!is_down(*node) || hosts_.contains(node->name)) continue;
+      if (calling.contains(node->name))
+        down_callers.insert(node->name);
+      else
+        ++down_others;
+    }
+    if (!down_callers.empty())
+      plan_.gaps.push_back(fmt::format(
+          "the agent on {} is not running, so the state of its callers is unknown", name_list(down_callers)));
+    if (down_others != 0)
+      plan_.notes.push_back(
+          fmt::format("{} other {} down; any calls that would come from there are not recorded", down_others,
+                      down_others == 1 ? "host is" : "hosts are"));
+  }
+
+  // An audit rule admits every caller, which adds no access only while every caller can connect directly.
+  [[nodiscard]] std::string reason_not_to_audit() const {
+    for (const std::string& name : hosts_) {
+      const auto found = ports_.find(name);
+      if (found == ports_.end()) return name + " has not reported its ports";
+      const model::HostPorts& host = *found->second;
+      const bool closed_by_others =
+          host.exposure == Exposure::Mesh && stored_.stage != ProtectionStage::Protected;
+      if (host.declared == Exposure::Mesh || closed_by_others) return "its ports are closed on " + name;
+      if (host.reach == model::PortReach::Local) return fmt::format("it listens only locally on {}", name);
+      if (host.reach == model::PortReach::Unknown) return fmt::format("it is not listening on {}", name);
+    }
+    return hosts_.empty() ? "it has no instance" : "";
+  }
+
+  [[nodiscard]] ServiceRules::Rules observed_rules() {
+    const std::string reason = reason_not_to_audit();
+    const model::Intention* wildcard = catalog_.intention_between(model::kAnyService, request_.service);
+    // Callers may have come to depend on an audit that is in effect.
+    const bool audits = stored_.stage == ProtectionStage::Observed && wildcard->audit;
+    ServiceRules::Rules rules =
+        rules_.observed(at_stage(ProtectionStage::Observed), audits || reason.empty());
+    if (admitted_wildcard(rules_.compiled(rules), request_.service) != model::kAnyService)
+      plan_.notes.push_back(
+          fmt::format("calls through the mesh are not audited, because {}; allow each caller "
+                      "before you capture it",
+                      reason.empty() ? "an intention restricts all services" : reason));
+    else if (audits && !reason.empty())
+      plan_.notes.push_back(fmt::format("the audit rule admits every caller, although {}", reason));
+    return rules;
+  }
+
+  void observe() {
+    if (stored_.stage != ProtectionStage::Protected)
+      return propose(observed_rules(), ProtectionStage::Observed, {});
+    wanted_ = stored_;
+    plan_.notes.emplace_back("it is already protected; use --undo to observe it again");
+  }
+
+  void enforce(const ServiceRules::Rules& rules) {
+    std::vector<std::string> risks;
+    if (stored_.stage == ProtectionStage::Open) risks.emplace_back("it has not been observed");
+    for (const model::PlannedCaller& caller : plan_.callers)
+      if (caller.need != CallerNeed::Nothing && caller.need != CallerNeed::Rule)
+        risks.push_back(caller.name + " would be cut off");
+    if (!plan_.gaps.empty() || (stored_.stage == ProtectionStage::Observed && !plan_.pending.empty()))
+      risks.emplace_back("the record of callers is incomplete");
+    if (const std::string_view wildcard = admitted_wildcard(rules_.compiled(rules), request_.service);
+        !wildcard.empty())
+      risks.push_back(
+          fmt::format("the intention {} -> {} would still admit callers that no rule names; delete it",
+                      wildcard, request_.service));
+    propose(rules, ProtectionStage::Protected, std::move(risks));
+  }
+
+  void undo() {
+    const ServiceRules::Rules restored = rules_.restored();
+    const std::vector<std::string> denied =
+        mesh_callers_denied_by(caller_inputs(), rules_.compiled(restored));
+    std::string obstacle;
+    if (!denied.empty())
+      obstacle = fmt::format("the earlier rules would deny {}, whose calls now go through the mesh",
+                             name_list({denied.begin(), denied.end()}));
+    else if (!plan_.gaps.empty() &&
+             admitted_wildcard(rules_.compiled(restored), request_.service) != model::kAnyService)
+      obstacle = "the earlier rules may deny callers that the record lacks";
+    if (obstacle.empty() || request_.force || stored_.stage != ProtectionStage::Protected) {
+      wanted_ = {};
+      return propose(restored, ProtectionStage::Open,
+                     obstacle.empty() ? std::vector<std::string>() : std::vector{std::move(obstacle)});
+    }
+    plan_.notes.push_back(fmt::format("it returns only to observation, because {}", obstacle));
+    propose(observed_rules(), ProtectionStage::Observed, {});
+  }
+
+  // `force` accepts the risks.
+  void propose(const ServiceRules::Rules& rules, ProtectionStage next, std::vector<std::string> risks) {
+    std::vector<model::PlannedChange> changes = rules_.changes_to(rules);
+    if (changes.empty()) return;
+    for (std::string& risk : risks)
+      (request_.force ? plan_.notes : plan_.blockers).push_back(std::move(risk));
+    if (next != ProtectionStage::Open && !outdated_.empty())
+      plan_.blockers.push_back(
+          fmt::format("{} must be upgraded first, because older releases can neither identify "
+                      "direct callers nor close ports for an intention",
+                      name_list(outdated_)));
+    else if (!cluster_supports(catalog_.cluster(), model::kProtectionLevel))
+      plan_.blockers.emplace_back("the cluster's command level is too low; see 'meshctl cluster status'");
+    if (!plan_.blockers.empty()) return;
+    plan_.changes = std::move(changes);
+    plan_.next = next;
+  }
+
+  const ProtectRequest& request_;
+  const model::Catalog& catalog_;
+  const model::FlowsResponse& record_;
+  WallTime now_;
+  ServiceRules rules_;
+  model::Protection stored_;
+  model::Protection wanted_;
+  NameSet hosts_;
+  NameSet undeclared_;                                                     // hosts
+  NameSet outdated_;                                                       // hosts
+  std::map<std::string, const model::HostPorts*, model::NameLess> ports_;  // by host
+  model::ServicePlan plan_;
+};
+
+// A plan without some of its callers would cut them off, so it is shown completely or not at all.
+Status check_plan_visible(const model::ServicePlan& plan, const model::Catalog& catalog,
+                          const model::Rights& reader) {
+  const auto reads_node = [&reader](const std::string& name) {
+    return name.empty() || reader.allows(to_read(model::AclResource::Node, name));
+  };
+  const auto reads_caller = [&](const model::PlannedCaller& caller) {
+    return reads_node(caller.node) &&
+           (caller.source.empty() || reader.allows(model::to_read_endpoint(caller.source)));
+  };
+  if (std::ranges::all_of(plan.callers, reads_caller) &&
+      std::ranges::all_of(serving_hosts(catalog, plan.service), reads_node))
+    return {};
+  return error(
+      Code::Denied,
+      "Permission denied: ACLs hide a caller or host of {}; the token needs service:read and node:read for "
+      "all of them",
+      plan.service);
+}
+
+model::ServiceProtection protection_of(const model::Catalog& catalog, const model::IntentionRules& rules,
+                                       const std::string& service, std::size_t hosts,
+                                       std::size_t open_hosts) {
+  const model::Intention* wildcard = catalog.intention_between(model::kAnyService, service);
+  const model::Protection stored =
+      wildcard == nullptr ? model::Protection() : wildcard->protection.value_or(model::Protection());
+  model::ServiceProtection out{.service = service};
+  if (stored.stage == ProtectionStage::Observed) {
+    out.state = ProtectionStage::Observed;
+  } else if (!admitted_wildcard(rules, service).empty()) {
+    out.detail = "callers need no intention of their own";
+  } else if (open_hosts == 0) {
+    out.state = ProtectionStage::Protected;
+    if (!stored.except.empty()) out.detail = fmt::format("open to {}", fmt::join(stored.except, ", "));
+  } else if (stored.is_public) {
+    out.is_public = true;
+    out.detail = "intentions apply only to calls through the mesh";
+  } else {
+    out.detail = fmt::format("{} of {} hosts do not report closed ports", open_hosts, hosts);
+  }
+  return out;
+}
+
+}  // namespace
+
+Result<model::ServicePlan> plan_protection(const ProtectRequest& request, const model::Catalog& catalog,
+                                           const model::FlowsResponse& record, const model::Rights& reader,
+                                           WallTime now) {
+  MESH_TRY(plan, ProtectPlanner(request, catalog, record, now).run());
+  MESH_TRY_STATUS(check_plan_visible(plan, catalog, reader));
+  return plan;
+}
+
+model::ProtectionList list_protection(const model::Catalog& catalog,
+                                      const std::vector<model::HostPorts>& ports,
+                                      const model::Rights& reader) {
+  std::map<std::string, NameSet, model::NameLess> closed;  // hosts, by service
+  for (const model::HostPorts& host : ports)
+    if (is_unreachable_directly(host)) closed[host.service].insert(host.node);
+  const model::IntentionRules rules(catalog.intentions(), catalog.default_action(), {}, &catalog);
+  model::ProtectionList list;
+  for (const model::ServiceSummary& service : catalog.services()) {
+    if (!reader.allows(to_read(model::AclResource::Service, service.name))) continue;
+    NameSet hosts = serving_hosts(catalog, service.name);
+    const std::size_t count = hosts.size();
+    for (const std::string& host : closed[service.name]) hosts.erase(host);
+    if (count != 0) list.services.push_back(protection_of(catalog, rules, service.name, count, hosts.size()));
+  }
+  return list;
+}
+
+}  // namespace mesh::agent

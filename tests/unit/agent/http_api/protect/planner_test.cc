@@ -1,0 +1,351 @@
+// The plans of `meshctl protect`, applied to the servers' state machine.
+#include "agent/http_api/protect/planner.h"
+
+#include <fmt/ranges.h>
+
+#include "agent/http_api/protect/service_rules.h"
+#include "base/schema/message_json.h"
+#include "model/policy/intention_check.h"
+#include "net/url.h"
+#include "server/rpc/policy_change.h"
+#include "server/state/agent_levels.h"
+#include "tests/test.h"
+#include "tests/unit/server/command_maker.h"
+
+namespace mesh::agent::protect_planner_test {
+
+using model::CallerNeed;
+using model::Exposure;
+using model::IntentionAction;
+using model::ProtectionStage;
+using Lines = std::vector<std::string>;
+
+constexpr WallTime kNow{hours(100)};
+
+model::NodeId host_id(int number) {
+  return model::NodeId(fmt::format("{:08}-0000-4000-8000-000000000000", number));
+}
+
+// db runs on host-1, and web on host-2.
+struct Site : server::Applier {
+  model::FlowsResponse record;
+  std::function<void()> after_each_change = [] {};
+
+  explicit Site(bool default_allow = false) {
+    model::InitCommand init = first_init();
+    init.level = model::kCommandLevel;
+    init.default_allow = default_allow;
+    REQUIRE_EQ(run(init).code, 0);
+    add_host(1, "db");
+    add_host(2, "web");
+    record.coverage.emplace();
+    record.ports.push_back(
+        {.service = "db", .node = "host-1", .declared = Exposure::Open, .reach = model::PortReach::Network});
+  }
+
+  void add_host(int number, const std::string& service, std::string version = "",
+                model::CheckStatus alive = model::CheckStatus::Passing) {
+    model::RegisterCommand body = registration(fmt::format("host-{}", number), service);
+    body.node.id = host_id(number);
+    body.node.address = fmt::format("10.0.0.{}", number);
+    body.node.version = std::move(version);
+    body.services[0].port = 5432;
+    body.services[0].ports.push_back({.name = "main", .port = 5432, .mesh_port = 5432});
+    model::Check& check = body.checks.emplace_back();
+    check.check_id = model::kSerfHealth;
+    check.status = alive;
+    REQUIRE_EQ(run(body).code, 0);
+  }
+
+  Status write(model::Intention rule, std::optional<std::uint64_t> cas = {}) {
+    rule.id.clear();
+    MESH_TRY_STATUS(model::check_rule(rule));
+    model::Command command =
+        model::make_command(model::IntentionUpsertCommand{.intention = rule, .cas = cas});
+    MESH_TRY_STATUS(server::prepare_rule(state(), command));
+    const model::CommandResult result = run(command);
+    return result.code != 0 || result.applied ? model::status_of(result) : error(Code::Conflict, "cas");
+  }
+  void rule(std::string source, std::string destination, IntentionAction action) {
+    const bool audit = action == IntentionAction::Audit;
+    REQUIRE(write({.source = std::move(source),
+                   .destination = std::move(destination),
+                   .action = audit ? IntentionAction::Allow : action,
+                   .audit = audit})
+                .ok());
+  }
+
+  void mesh_call(std::string source, WallTime at = kNow) {
+    record.flows.push_back({.source = std::move(source), .destination = "db", .last_seen = at, .count = 1});
+  }
+  model::DirectFlow& direct_call(std::string source, WallTime at = kNow) {
+    return record.direct.emplace_back(model::DirectFlow{.destination = "db",
+                                                        .node = "host-2",
+                                                        .source = std::move(source),
+                                                        .unit = "web.service",
+                                                        .last_seen = at,
+                                                        .count = 1});
+  }
+
+  [[nodiscard]] model::ServicePlan plan(ProtectRequest request = {}) const {
+    request.service = "db";
+    auto planned = plan_protection(request, catalog(), record, model::Rights(), kNow);
+    REQUIRE(planned.ok());
+    return std::move(*planned);
+  }
+
+  // Makes the changes, and has the host follow them.
+  model::ServicePlan step(const ProtectRequest& request = {}) {
+    model::ServicePlan planned = plan(request);
+    REQUIRE_EQ(planned.blockers, Lines());
+    for (const model::PlannedChange& change : planned.changes) {
+      const auto query = net::QueryParameters::parse(change.path.substr(change.path.find('?') + 1)).value();
+      std::optional<std::uint64_t> cas;
+      if (query.has("cas")) cas = std::stoull(std::string(*query.get("cas")));
+      if (change.method == "PUT") {
+        REQUIRE(write(from_json<model::Intention>(parse_json(change.body).value()).value(), cas).ok());
+      } else {
+        REQUIRE(run(model::IntentionDeleteCommand{
+                        .source = std::string(*query.get("source")), .destination = "db", .cas = cas})
+                    .applied);
+      }
+      after_each_change();
+    }
+    model::HostPorts& host = record.ports.front();
+    const bool closes = planned.next == ProtectionStage::Protected && !planned.is_public;
+    const Exposure counts = planned.next == ProtectionStage::Observed ? Exposure::Count : Exposure::Open;
+    host.exposure = std::max(host.declared.value_or(Exposure::Open), closes ? Exposure::Mesh : counts);
+    host.counted_since = kNow - hours(1);
+    return planned;
+  }
+
+  [[nodiscard]] bool allows(std::string_view source, std::string_view destination = "db") const {
+    return model::rules_at(catalog(), time).decide(source, destination).allowed;
+  }
+  [[nodiscard]] std::set<std::string> rules() const {
+    std::set<std::string> lines;
+    for (const model::Intention* one : catalog().intentions())
+      lines.insert(fmt::format("{} {} {}{}", one->audit ? "audit" : enum_text(one->action), one->source,
+                               one->destination, one->protection ? "!" : ""));
+    return lines;
+  }
+  [[nodiscard]] model::ServiceProtection listed() const {
+    return list_protection(catalog(), record.ports, model::Rights()).services.at(0);
+  }
+};
+
+using Rules = std::set<std::string>;
+
+TEST_CASE("a service is observed, then protected for its callers, and then observed again") {
+  Site site;
+  EXPECT_EQ(site.listed().state, ProtectionStage::Open);
+  site.step();
+  EXPECT_EQ(site.rules(), (Rules{"audit * db!"}));
+  EXPECT_EQ(site.listed().state, ProtectionStage::Observed);
+  site.mesh_call("web");
+  site.step();
+  EXPECT_EQ(site.rules(), (Rules{"allow web db", "deny * db!"}));
+  EXPECT_EQ(site.listed().state, ProtectionStage::Protected);
+  EXPECT(site.plan().changes.empty());
+  EXPECT(site.plan({.step = ProtectStep::Observe}).changes.empty());
+
+  EXPECT_EQ(site.step({.step = ProtectStep::Undo}).next, ProtectionStage::Observed);
+  EXPECT_EQ(site.rules(), (Rules{"audit * db!"}));
+  EXPECT_EQ(site.plan({.step = ProtectStep::Undo}).blockers.size(), 1U);
+  site.step({.step = ProtectStep::Undo, .force = true});
+  EXPECT_EQ(site.rules(), Rules());
+}
+
+TEST_CASE("a service counts as protected only once its hosts report closed ports") {
+  Site site;
+  site.step();
+  site.step();
+  site.record.ports.front().exposure = Exposure::Count;
+  EXPECT_EQ(site.listed().state, ProtectionStage::Open);
+  EXPECT_EQ(site.plan().pending, Lines{"host-1 has not closed the ports"});
+}
+
+TEST_CASE("observing opens no service that is closed, local or not listening") {
+  Site site;
+  model::HostPorts& host = site.record.ports.front();
+  SUBCASE("closed") { host.declared = host.exposure = Exposure::Mesh; }
+  SUBCASE("local") { host.reach = model::PortReach::Local; }
+  SUBCASE("not listening") { host.reach = model::PortReach::Unknown; }
+  SUBCASE("not reported") { host.node = "other"; }
+  EXPECT_EQ(site.step().notes.size(), 1U);
+  EXPECT_FALSE(site.allows("web"));
+  EXPECT_FALSE(site.allows("node/host-2"));
+}
+
+TEST_CASE("attempts on a closed port earn no rule") {
+  Site site;
+  site.record.ports.front().declared = site.record.ports.front().exposure = Exposure::Mesh;
+  site.step();
+  site.direct_call("web").captured = true;
+  site.step();
+  EXPECT_FALSE(site.allows("web"));
+}
+
+TEST_CASE("each direct caller blocks the protection until it no longer depends on the port") {
+  Site site;
+  site.step();
+  const auto need = [&site](const ProtectRequest& request = {}) {
+    const model::ServicePlan plan = site.plan(request);
+    const CallerNeed found = plan.callers.back().need;
+    EXPECT_EQ(plan.changes.empty(), found != CallerNeed::Rule && found != CallerNeed::Nothing);
+    return found;
+  };
+  model::DirectFlow& flow = site.direct_call("node/host-2", kNow - minutes(10));
+  EXPECT_EQ(need(), CallerNeed::Adopt);
+  flow.source = "web";
+  EXPECT_EQ(need(), CallerNeed::Capture);
+  EXPECT_EQ(need({.since = minutes(5)}), CallerNeed::Rule);
+  EXPECT_EQ(need({.is_public = true}), CallerNeed::Nothing);
+  EXPECT_EQ(need({.except = Lines{"10.0.0.0/24"}}), CallerNeed::Nothing);
+  flow.captured = true;
+  flow.open = 1;
+  EXPECT_EQ(need({.since = minutes(5)}), CallerNeed::Restart);
+  flow.open = 0;
+  EXPECT_EQ(need(), CallerNeed::Rule);
+
+  flow.captured = false;
+  site.mesh_call("web");
+  EXPECT_EQ(need(), CallerNeed::Rule);
+  site.add_host(3, "web");
+  EXPECT_EQ(need(), CallerNeed::Capture);
+
+  flow.source.clear();
+  flow.address = "10.0.0.2";
+  EXPECT_EQ(need(), CallerNeed::Identify);
+  flow.node.clear();
+  EXPECT_EQ(need(), CallerNeed::Exception);
+}
+
+TEST_CASE("narrowing the exceptions is blocked by a caller that uses one") {
+  Site site;
+  site.step();
+  site.direct_call("web");
+  site.step({.except = Lines{"10.0.0.2"}});
+  EXPECT_EQ(site.plan().except, Lines{"10.0.0.2"});
+  EXPECT_EQ(site.plan({.except = Lines()}).blockers.size(), 1U);
+}
+
+TEST_CASE("no plan allows a whole host") {
+  Site site;
+  site.step();
+  site.mesh_call("node/host-2");
+  EXPECT_EQ(site.plan().blockers, Lines{"node/host-2 would be cut off"});
+  site.step({.force = true});
+  EXPECT_FALSE(site.allows("node/host-2"));
+}
+
+TEST_CASE("an incomplete record blocks the protection") {
+  Site site;
+  site.step();
+  site.mesh_call("web");
+  SUBCASE("a gap") { site.record.coverage->gaps.push_back({.text = "rows were lost"}); }
+  SUBCASE("an older leader") { site.record.coverage.reset(); }
+  SUBCASE("a silent host") { site.record.ports.clear(); }
+  SUBCASE("a host that does not count") { site.record.ports.front().exposure = Exposure::Open; }
+  SUBCASE("a registration through the API") { site.record.ports.front().declared.reset(); }
+  SUBCASE("a caller's agent is down") { site.add_host(3, "web", "", model::CheckStatus::Critical); }
+  EXPECT_EQ(site.plan().blockers, Lines{"the record of callers is incomplete"});
+  EXPECT(site.plan().changes.empty());
+}
+
+TEST_CASE("a host of an older release blocks even a forced plan, by name") {
+  Site site;
+  site.add_host(3, "cache", "0.4.0");
+  EXPECT(site.plan({.force = true}).blockers.at(0).starts_with("host-3 must be upgraded"));
+}
+
+TEST_CASE("a plan is denied to a reader from whom a caller is hidden") {
+  Site site;
+  site.mesh_call("web");
+  const auto reader = model::Rights::of_rules({});
+  EXPECT_EQ(plan_protection({.service = "db"}, site.catalog(), site.record, reader, kNow).error().code,
+            Code::Denied);
+  EXPECT(list_protection(site.catalog(), site.record.ports, reader).services.empty());
+}
+
+TEST_CASE("other writers retain a protection, cannot delete it, and override its undo") {
+  Site site;
+  site.step();
+  site.step();
+  EXPECT_EQ(server::rule_beyond(site.state(), model::kReleasedLevel, site.time), "the protection of db");
+  const auto deleted = site.run(model::IntentionDeleteCommand{.source = "*", .destination = "db"});
+  EXPECT_EQ(model::status_of(deleted).error().code, Code::Conflict);
+  site.rule("*", "db", IntentionAction::Allow);
+  EXPECT_EQ(site.rules(), (Rules{"allow * db!"}));
+  EXPECT_EQ(site.listed().state, ProtectionStage::Open);
+  site.step({.step = ProtectStep::Undo});
+  EXPECT_EQ(site.rules(), (Rules{"allow * db"}));
+}
+
+TEST_CASE("a denial that is written during the observation is never replaced by an audit") {
+  Site site;
+  site.step();
+  site.rule("*", "db", IntentionAction::Deny);
+  site.step({.step = ProtectStep::Observe});
+  EXPECT_FALSE(site.allows("web"));
+}
+
+TEST_CASE("a protection is valid only for every caller of one service, with valid networks") {
+  Site site;
+  const model::Protection observed{.stage = ProtectionStage::Observed};
+  EXPECT_FALSE(site.write({.source = "web", .destination = "db", .protection = observed}).ok());
+  EXPECT_FALSE(site.write({.source = "*", .destination = "*", .protection = observed}).ok());
+  const model::Protection misspelled{.stage = ProtectionStage::Protected, .except = {"10.0.0"}};
+  EXPECT_FALSE(site.write({.source = "*", .destination = "db", .protection = misspelled}).ok());
+  const model::IntentionUpsertCommand command{.intention = {.protection = observed}};
+  EXPECT_EQ(model::make_command(command).level, model::kProtectionLevel);
+}
+
+void add_random_rules(Site& site, Rng& rng) {
+  for (const char* source : {"*", "node/*", "web", "jobs", "node/host-2"})
+    for (const char* destination : {"*", "db"})
+      if (rng.below(4) == 0) site.rule(source, destination, static_cast<IntentionAction>(rng.below(3)));
+}
+
+TEST_CASE("under any intentions, no step overrides a denial or cuts off a caller, and the undo is exact") {
+  for (std::uint64_t seed = 0; seed < 400; ++seed) {
+    CAPTURE(seed);
+    Rng rng(seed);
+    Site site(rng.below(2) == 0);
+    add_random_rules(site, rng);
+    const bool is_local = rng.below(3) == 0;
+    if (is_local) site.record.ports.front().reach = model::PortReach::Local;
+    const Rules earlier = site.rules();
+    CAPTURE(fmt::to_string(fmt::join(earlier, "; ")));
+    const model::IntentionRules before = model::rules_at(site.catalog(), site.time);
+    std::set<std::string> callers;
+    site.after_each_change = [&] {
+      for (const char* source : {"web", "jobs", "other", "node/host-2", "node/host-3"}) {
+        CAPTURE(source);
+        const model::Decision was = before.decide(source, "db");
+        if (!was.allowed && (is_local || !was.rule.empty())) EXPECT_FALSE(site.allows(source));
+        if (callers.contains(source)) EXPECT(site.allows(source));
+        EXPECT_EQ(site.allows(source, "cache"), before.decide(source, "cache").allowed);
+      }
+    };
+    for (const char* source : {"web", "jobs", "other", "node/host-2", "node/host-3"})
+      if (site.allows(source)) callers.insert(source);
+    site.step();
+
+    callers.clear();
+    if (site.allows("web")) site.mesh_call(*callers.insert("web").first);
+    const bool admits_nodes = earlier.contains("allow node/* db") || earlier.contains("audit node/* db");
+    EXPECT_EQ(site.plan().blockers.size(), admits_nodes ? 1U : 0U);
+    site.step({.force = true});
+    EXPECT_FALSE(site.allows("other"));
+    EXPECT_EQ(site.allows("node/host-3"), admits_nodes);
+
+    if (site.step({.step = ProtectStep::Undo}).next != ProtectionStage::Open) {
+      callers.clear();
+      site.step({.step = ProtectStep::Undo, .force = true});
+    }
+    EXPECT_EQ(site.rules(), earlier);
+  }
+}
+
+}  // namespace mesh::agent::protect_planner_test
