@@ -119,6 +119,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   agent_->set_listening(listen_addresses(options_.config, http_at_, dns_at_, nullptr, false));
   if (options_.membership) {
     agent_->set_on_removed(std::move(options_.membership->on_removed));
+    agent_->set_on_allowed_services([this](const std::vector<std::string>& patterns) { follow_allowed_services(patterns); });
     server_ = options_.membership->node.record.kind == model::JoinKind::Server;
     servers_told_ = options_.membership->node.record.servers;
     MESH_TRY(sockets, api_.listen_steered());
@@ -286,6 +287,17 @@ void AgentPart::tell_servers() {
   if (services_ != nullptr) services_->keeper().set_server_candidates({all.rbegin(), all.rend()});  // the latest sources first
 }
 
+// Registers what was left out. It uses the configuration that is in effect, because the files may have been edited since.
+void AgentPart::follow_allowed_services(const std::vector<std::string>& patterns) {
+  options_.agent.services_allowed = patterns;
+  if (services_ != nullptr) services_->keeper().set_allowed_services(patterns);
+  if (containers_ != nullptr) containers_->register_again();
+  const model::Config& config = options_.config;
+  auto local = agent_->prepare_reload(config.services, config.checks, config.service_settings);
+  if (local.ok()) agent_->commit_reload(std::move(*local), options_.agent.scripts);
+  else LOG_ERROR("cannot register the newly allowed services", {"why", local.error()}, {"try", "meshctl reload"});
+}
+
 void AgentPart::suspect(std::string_view node_id) {
   if (gossip_ != nullptr) gossip_->suspect(node_id);
 }
@@ -316,6 +328,7 @@ void AgentPart::commit_reload(PreparedReload prepared) {
   warn_of(config);
   api_.commit_reload(std::move(prepared.api));
   agent_->commit_reload(std::move(prepared.local), config.script_checks);
+  options_.agent.scripts = config.script_checks;
   agent_->set_check_tls(config.check_tls);
   if (services_ != nullptr) services_->reload(config);
   if (containers_ != nullptr) containers_->reload(config);
@@ -391,7 +404,7 @@ agent::HostParts AgentPart::api_calls() {
           .tap = call.bind(*this, &AgentPart::open_tap),
           .reload = options_.reload ? call.bind(*this, &AgentPart::reload) : agent::HostCall<agent::ReloadResult>(),
           .ready = call.bind(*this, &AgentPart::readiness),
-          .open_calls = call.bind(*this, &AgentPart::count_open_calls)};
+          .drain_evidence = call.bind(*this, &AgentPart::watch_drain)};
 }
 
 void AgentPart::when_loaded(const std::string& service, UniqueFunction<void()> task) {
@@ -429,13 +442,16 @@ void AgentPart::list_connections(std::string source, std::string destination, Do
   services_->data_plane().proxy->list_connections({std::move(source), std::move(destination)}, api_.loop().ref(), std::move(done));
 }
 
-void AgentPart::count_open_calls(UniqueFunction<void(std::vector<model::OpenCalls>)> done) {
-  if (services_ == nullptr) return done({});
-  const std::uint64_t inherited = options_.inherited_connections ? options_.inherited_connections() : 0;
-  services_->data_plane().proxy->count_open_calls(loop_.ref(), [inherited, respond = std::move(done)](std::vector<model::OpenCalls> calls) mutable {
-    calls.push_back({.inherited = inherited});
-    respond(std::move(calls));
-  });
+void AgentPart::watch_drain(std::string target, UniqueFunction<void(model::DrainEvidence)> done) {
+  auto examine = [this, id = std::move(target), respond = std::move(done)](std::vector<model::CallActivity> calls) mutable {
+    if (agent_ == nullptr) return;
+    if (options_.inherited_calls)
+      for (model::CallActivity& inherited : options_.inherited_calls()) calls.push_back(std::move(inherited));
+    if (drains_ == nullptr) drains_ = std::make_unique<agent::DrainWatch>(loop_);
+    drains_->examine(*agent_->view(), id, std::move(calls), std::move(respond));
+  };
+  if (services_ == nullptr) return examine({});
+  services_->data_plane().proxy->watch_calls(loop_.ref(), std::move(examine));
 }
 
 void AgentPart::open_tap(model::TapFilter filter, Done<std::unique_ptr<proxy::Taps::Tap>> done) {
@@ -508,6 +524,7 @@ void AgentPart::stop() {
   host_reports_.reset();
   harm_checks_.reset();
   path_checks_.reset();
+  drains_.reset();
   containers_.reset();
   services_.reset();  // before the sockets that it has handed over
   gossip_keys_.reset();

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "agent/agent.h"
+#include "agent/drain/drain_watch.h"
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
@@ -54,7 +55,7 @@ class AgentPart {
     std::optional<Membership> membership = {};
     UniqueFunction<agent::ReloadResult()> reload = {};  // reads the configuration again; on the agent loop; may be empty
     ConfigReader read_config = {};  // for the doctor, on its thread; may be empty
-    std::function<std::uint64_t()> inherited_connections{};  // open in replaced processes; may be empty
+    std::function<std::vector<model::CallActivity>()> inherited_calls{};  // of replaced processes; may be empty
     federation::InboundControlHandler on_peer_connection{};  // set only on a server
   };
   // A channel to the servers, for one loop. Called from open(), once for each loop that needs one.
@@ -110,6 +111,7 @@ class AgentPart {
   void servers_told(const std::vector<std::string>& servers);
   void servers_seen(const std::vector<std::string>& servers);
   void tell_servers();
+  void follow_allowed_services(const std::vector<std::string>& patterns);
   void start_discovery();
   void on_view(agent::AgentViewPtr view);
   [[nodiscard]] agent::DoctorFacts facts();
@@ -127,7 +129,7 @@ class AgentPart {
   using Done = UniqueFunction<void(Result<T>)>;
   void fire_event(gossip::UserEvent event, Done<gossip::UserEvent> done);
   void list_connections(std::string source, std::string destination, Done<model::LiveConnections> done);
-  void count_open_calls(UniqueFunction<void(std::vector<model::OpenCalls>)> done);
+  void watch_drain(std::string target, UniqueFunction<void(model::DrainEvidence)> done);
   void explain(const model::ExplainQuestion& question, agent::ExamineDone done);
   void probe(const model::ExplainQuestion& question, agent::ExamineDone done);
   void identify(uid_t uid, std::optional<std::uint64_t> cgroup, Done<model::ProcessIdentity> done);
@@ -148,6 +150,7 @@ class AgentPart {
   std::unique_ptr<agent::HostReports> host_reports_;  // likewise
   std::unique_ptr<agent::HarmChecks> harm_checks_;    // likewise
   std::unique_ptr<agent::PathChecks> path_checks_;    // likewise
+  std::unique_ptr<agent::DrainWatch> drains_;         // created on first use
   std::unique_ptr<ContainerPart> containers_;  // null unless the host has joined
   dns::Server::SteeredSockets dns_;
   std::vector<std::string> servers_told_;  // by servers, or at the join

@@ -225,7 +225,7 @@ Status NodeProcess::open(AgentPart::Connect connect, Hooks hooks) {
   options.on_peer_connection = std::move(hooks.on_peer_connection);
   options.read_config = read_config_;
   options.reload = [this] { return reload(); };
-  options.inherited_connections = [this] { return replacement_.inherited_connections(); };
+  options.inherited_calls = [this] { return replacement_.watch_inherited_calls(); };
   return agent_.open(std::move(options), std::move(connect), rng_.fork());
 }
 

@@ -35,6 +35,10 @@ namespace mesh::net {
 class Loop;
 }
 
+namespace mesh::model {
+struct DrainEvidence;
+}
+
 namespace mesh::agent {
 
 inline constexpr Duration kWriteTime = seconds(10);       // until a write to the servers is given up
@@ -64,7 +68,7 @@ struct HostParts {
   HostCall<ReloadResult> reload{};
   HostCall<Status> ready{};  // whether this host can use the mesh
   UniqueFunction<void()> on_dns_token{};  // HttpApi::dns_rights() may be others now
-  HostCall<std::vector<model::OpenCalls>> open_calls{};  // to be summed
+  HostCall<model::DrainEvidence, std::string> drain_evidence{};  // of an instance, or of the host if the ID is empty
 };
 
 struct MeshParts;

@@ -240,13 +240,14 @@ void Proxy::list_connections(ConnectionQuery query, net::LoopRef where, UniqueFu
     });
 }
 
-void Proxy::count_open_calls(net::LoopRef where, UniqueFunction<void(std::vector<model::OpenCalls>)> done) const {
-  const Gather<model::OpenCalls> all(workers_.size(), std::move(where), std::move(done));
+void Proxy::watch_calls(net::LoopRef where, UniqueFunction<void(std::vector<model::CallActivity>)> done) const {
+  const Gather<model::CallActivity> all(workers_.size(), std::move(where), std::move(done));
   for (const auto& worker : workers_)
     post(worker, [all](Worker& each) {
-      std::vector<model::OpenCalls> calls(1);
-      for (const Connection* connection : each.connections().all()) connection->add_open_calls(calls.front());
-      all.add(std::move(calls));
+      OpenCalls open;
+      for (const Connection* connection : each.connections().all()) connection->add_open_calls(open);
+      WorkerContext& context = each.context();
+      all.add({context.call_watch().report(open, *context.snapshot(), context.loop().now())});
     });
 }
 
@@ -257,6 +258,23 @@ void Proxy::probe(std::vector<ProbeTarget> targets, net::LoopRef where, ProbesDo
   post(workers_.back(), [targets = std::move(targets), reply = std::move(reply)](Worker& worker) mutable {
     worker.probes().run(std::move(targets), std::move(reply));
   });
+}
+
+void Proxy::track_refusals(std::vector<PinnedDial> inherited, net::LoopRef where, std::function<void(std::vector<PinnedDial>)> on_list) {
+  RefusalTracker::Observer observer;
+  observer.on_list = [loop = std::move(where), report = std::move(on_list)](std::vector<PinnedDial> dials) {
+    (void)loop.post([report, list = std::move(dials)]() mutable { report(std::move(list)); });
+  };
+  observer.on_refusing = [this](model::InstanceHash instance, const std::string& port) {
+    for (const auto& worker : workers_)
+      post(worker, [instance, port](Worker& each) {
+        for (Connection* connection : each.connections().all()) connection->on_instance_down(instance, port);
+      });
+  };
+  workers_.front()->track_refusals(std::move(observer), std::move(inherited));
+  budgets_->on_unreachable = [this](PinnedDial dial, model::ReasonCode reason) {
+    post(workers_.front(), [failed = std::move(dial), reason](Worker& worker) { worker.suspect(failed, reason); });
+  };
 }
 
 const RecentFailures& Proxy::failures() const { return budgets_->failures; }

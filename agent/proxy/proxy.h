@@ -46,6 +46,7 @@
 #include "net/loop/loop.h"
 
 namespace mesh::model {
+struct CallActivity;
 struct PairCounts;
 }
 
@@ -115,11 +116,13 @@ class Proxy {
 
   // The open connections that match, kConnectionsListedMax at most. done: on `where`; never, if the workers stop meanwhile.
   void list_connections(ConnectionQuery query, net::LoopRef where, UniqueFunction<void(model::LiveConnections)> done) const;
-  // One result per worker. `done` runs as above.
-  void count_open_calls(net::LoopRef where, UniqueFunction<void(std::vector<model::OpenCalls>)> done) const;
+  // Each worker's CallWatch::report(), for a drain. `done` runs as above.
+  void watch_calls(net::LoopRef where, UniqueFunction<void(std::vector<model::CallActivity>)> done) const;
 
   // Tests the path to each target. `done` runs on `where`, unless the workers stop first.
   void probe(std::vector<ProbeTarget> targets, net::LoopRef where, ProbesDone done) const;
+  // Starts a RefusalTracker, whose lists go to `on_list` on `where`. Before the worker threads start.
+  void track_refusals(std::vector<PinnedDial> inherited, net::LoopRef where, std::function<void(std::vector<PinnedDial>)> on_list);
   // Any thread.
   [[nodiscard]] const RecentFailures& failures() const;
   [[nodiscard]] const TlsFailures& tls_failures() const;

@@ -2,6 +2,7 @@
 // of policy, balancing and HTTP. Worker loop only.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -17,6 +18,7 @@
 #include "agent/proxy/limits/cluster_rates.h"
 #include "agent/proxy/limits/ingress_client.h"
 #include "agent/proxy/telemetry/call_tally.h"
+#include "agent/proxy/telemetry/call_watch.h"
 #include "agent/proxy/telemetry/canary_tally.h"
 #include "agent/proxy/telemetry/recent_failures.h"
 #include "agent/proxy/telemetry/response_history.h"
@@ -64,6 +66,8 @@ struct SharedBudgets {
   SessionTable sessions;
   std::atomic<std::size_t> udp_sockets = 0;
   std::shared_ptr<Taps> taps = std::make_shared<Taps>();
+  // May be empty; constant once the workers run.
+  std::function<void(PinnedDial, model::ReasonCode)> on_unreachable;
   std::vector<net::Endpoint>
       own_listeners;  // the mesh port and the outbound ones; constant once the workers run
 };
@@ -94,6 +98,8 @@ class WorkerContext : public TransportContext {
   [[nodiscard]] ApiMeter& api_meter() { return *budgets_.api_meter; }
   [[nodiscard]] TokenCache& tokens() { return tokens_; }
   [[nodiscard]] CallTally& call_tally() { return call_tally_; }
+  [[nodiscard]] CallWatch& call_watch() { return call_watch_; }
+  void note_call(const WatchedCall& call) { call_watch_.begin(call, loop().now()); }
   [[nodiscard]] ResponseHistory& responses() { return responses_; }
   [[nodiscard]] CanaryTally& canaries() { return budgets_.canaries; }
   [[nodiscard]] const Taps& taps() const { return *budgets_.taps; }
@@ -120,6 +126,10 @@ class WorkerContext : public TransportContext {
   [[nodiscard]] InboundSlot force_inbound_slot(const LocalInstance& instance);
   void report_ejection(const std::string& service, const std::string& endpoint, std::string_view cause,
                        const EndReport& failure);
+  // An attempt of a captured call to a pinned instance has failed. The RefusalTracker checks the address if
+  // the reason suggests that the instance is down.
+  void report_unreachable(const net::Address& dialed, const ServiceName& service, const CallerName& source,
+                          model::ReasonCode reason) const;
 
  private:
   std::unique_ptr<net::WorkerPool> validation_pool_;  // created on first use
@@ -129,6 +139,7 @@ class WorkerContext : public TransportContext {
   CgroupMemory cgroups_{proof_};
   Rng rng_;
   CallTally call_tally_;
+  CallWatch call_watch_;
   ResponseHistory responses_;
   TokenCache tokens_{metrics().families().tokens_checked};
   Admission admission_{snapshot(),

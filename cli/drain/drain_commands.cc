@@ -1,11 +1,12 @@
 // meshctl drain and undrain: maintenance mode from any host, with a preview and a wait.
 #include "model/service/drain.h"
 
-#include <fmt/ranges.h>
+#include <functional>
 
 #include "base/clock.h"
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
+#include "cli/drain/drain_report.h"
 #include "cli/hints.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -17,13 +18,19 @@ constexpr Duration kDrainWait = minutes(5);
 constexpr Duration kUndrainWait = minutes(1);
 constexpr Duration kDrainRequestTimeout = seconds(30);      // an undrain waits for checks
 constexpr Duration kDrainPollInterval = milliseconds(250);  // each poll visits all of the host's connections
-// Callers learn of a drain a moment after the catalog has it.
-constexpr Duration kDrainQuietPeriod = seconds(2);
+constexpr Duration kDrainProgressAfter = seconds(15);
+
+struct DrainWait {
+  std::function<std::optional<DrainObstacle>(const model::DrainStatus&)> obstacle;
+  Duration limit{};
+  Duration sampled_quiet{};  // for how long there must be no obstacle, if the agent has no evidence
+};
 
 // The instance or host that a command is about, and its latest state.
 class DrainTarget {
  public:
-  explicit DrainTarget(std::unique_ptr<Client> client) : client_(std::move(client)) {}
+  DrainTarget(std::unique_ptr<Client> client, std::optional<Duration> quiet_period)
+      : client_(std::move(client)), quiet_period_(quiet_period) {}
 
   // Without a node, prefers this host's instance of the service, and otherwise requires that it has only one.
   [[nodiscard]] Status select(const std::string& service, const std::string& node) {
@@ -53,6 +60,22 @@ class DrainTarget {
     return refresh();
   }
 
+  // Like select(), but an application that deregisters when it stops has `limit` to register again.
+  [[nodiscard]] Status select_when_registered(const std::string& service, const std::string& node,
+                                              Duration limit) {
+    const MonoTime deadline = mono_now() + limit;
+    Status found = select(service, node);
+    const auto is_absent = [&found] { return !found.ok() && found.error().code == Code::NotFound; };
+    if (!is_absent() || service.empty() || (node.empty() && is_catalog_node(*client_, service))) return found;
+    fmt::print(stderr, "{}\nwaiting up to {} for it to register\n", printable(found.error().message),
+               format_duration(limit));
+    while (is_absent() && mono_now() < deadline) {
+      client_->pause(kDrainPollInterval);
+      found = select(service, node);
+    }
+    return found;
+  }
+
   [[nodiscard]] Status refresh() { return request(net::HttpMethod::Get, "drain?"); }
 
   // `route` ends in ? or &.
@@ -62,32 +85,37 @@ class DrainTarget {
     MESH_TRY(response, client_->call(method, path));
     MESH_TRY(json, parse_json(response.body).context("while reading the agent's response"));
     MESH_TRY(status, read_response<model::DrainStatus>(json));
+    if (status.evidence && quiet_period_) model::judge_drain(*status.evidence, quiet_period_);
     json_ = std::move(json);
     status_ = std::move(status);
     return {};
   }
 
-  // Polls until `obstacle` has been empty for `quiet`. An agent may restart meanwhile.
-  [[nodiscard]] Status await(std::string (*obstacle)(const model::DrainStatus&), Duration quiet,
-                             Duration limit) {
+  // Polls until there is no obstacle. A quiet period that began within the limit may end after it. An agent
+  // may restart meanwhile, and so may an application that is being restored.
+  [[nodiscard]] Status await(const DrainWait& wait) {
     const bool drained = status_.drained;
-    const MonoTime deadline = mono_now() + limit;
-    MonoTime clear_since = mono_now();
+    const MonoTime start = mono_now();
+    MonoTime clear_since = start;
+    bool has_reported = false;
     for (Status polled;; polled = refresh()) {
-      if (!polled.ok() && polled.error().code != Code::Unavailable && polled.error().code != Code::Timeout)
-        return polled;
+      if (!polled.ok() && !is_transient(polled.error().code, drained)) return polled;
       if (status_.drained != drained)
         return error(Code::Conflict, "another client has {} {} meanwhile; see 'meshctl history'",
                      drained ? "restored" : "drained", name());
-      std::string why = status_.published ? obstacle(status_) : "the servers have not received the change";
-      if (!polled.ok()) why = polled.error().message;
-      if (why.empty() && mono_now() - clear_since >= quiet) return {};
-      if (!why.empty() && mono_now() >= deadline)
+      auto why = status_.published ? wait.obstacle(status_)
+                                   : DrainObstacle{"the servers have not received the change"};
+      if (!polled.ok()) why = DrainObstacle{polled.error().message};
+      const MonoTime now = mono_now();
+      if (!why && (status_.evidence || now - clear_since >= wait.sampled_quiet)) return {};
+      if (why && now - why->ago >= start + wait.limit)
         return error(Code::Timeout, "{} is {}, but after {} {}", name(),
-                     drained ? "in maintenance mode" : "out of maintenance mode", format_duration(limit),
-                     why);
+                     drained ? "in maintenance mode" : "out of maintenance mode", format_duration(wait.limit),
+                     why->text);
+      if (why && now - why->ago >= start + kDrainProgressAfter && !std::exchange(has_reported, true))
+        fmt::print(stderr, "still waiting: {}\n", why->text);
       client_->pause(kDrainPollInterval);
-      if (!why.empty()) clear_since = mono_now();
+      if (why) clear_since = mono_now();
     }
   }
 
@@ -99,70 +127,78 @@ class DrainTarget {
   [[nodiscard]] const JsonValue& json() const { return json_; }
 
  private:
+  static bool is_transient(Code code, bool drained) {
+    return code == Code::Unavailable || code == Code::Timeout || (code == Code::NotFound && !drained);
+  }
+
   std::unique_ptr<Client> client_;
+  std::optional<Duration> quiet_period_;  // replaces the agent's
   std::string service_;
   std::string node_;
   model::DrainStatus status_;
   JsonValue json_;
 };
 
+Result<std::optional<Duration>> drain_quiet_period(const Invocation& run) {
+  // Direct clients do not follow a drain either.
+  if (!run.has("quiet-period"))
+    return run.has("strict") ? std::optional(model::kLongDrainQuietPeriod) : std::nullopt;
+  const auto period = parse_duration(run.flag("quiet-period"));
+  if (period && *period >= model::kDrainQuietPeriod && *period <= model::kDrainWatchTime) return period;
+  return error(Code::Invalid, "--quiet-period: '{}' is not a duration from {} to {}",
+               run.flag("quiet-period"), format_duration(model::kDrainQuietPeriod),
+               format_duration(model::kDrainWatchTime));
+}
+
 // An unset shell variable must not turn an instance into its host, or one host into another.
-Result<DrainTarget> select_drain_target(const Invocation& run) {
+Result<DrainTarget> select_drain_target(const Invocation& run, Duration registration_wait = {}) {
   MESH_TRY_STATUS(reject_empty_flag(run, "node"));
   const std::string service = run.argument_count() == 0 ? "" : run.argument(0);
   if (service.empty() && (run.argument_count() != 0 || !run.has("node")))
     return error(Code::Invalid, "specify a SERVICE, or only --node NAME for a whole host");
+  MESH_TRY(quiet_period, drain_quiet_period(run));
   MESH_TRY(client, run.make_client(kDrainRequestTimeout));
   client->set_timeout(kDrainRequestTimeout);
-  DrainTarget target(std::move(client));
-  MESH_TRY_STATUS(target.select(service, run.flag("node")));
+  DrainTarget target(std::move(client), quiet_period);
+  const std::string node = run.flag("node");
+  MESH_TRY_STATUS(registration_wait == Duration{}
+                      ? target.select(service, node)
+                      : target.select_when_registered(service, node, registration_wait));
   return target;
 }
 
-std::string drain_effect_text(const model::DrainStatus& status) {
-  Table table({"INSTANCE", "SERVICE", "HEALTHY ELSEWHERE", "REQUESTS", "CONNECTIONS"});
-  for (const model::DrainInstance& row : status.instances)
-    table.add({row.id, row.service, std::to_string(row.healthy_elsewhere), std::to_string(row.requests),
-               std::to_string(row.connections)});
-  std::string text = status.instances.empty() ? "" : table.text();
-  if (!status.last_of.empty())
-    text +=
-        printable(fmt::format("No healthy instance would remain for {}.", fmt::join(status.last_of, ", "))) +
-        " Calls will fail unless a failover takes them.\n";
-  return text;
+void print_drain_caveats(const model::DrainStatus& status) {
+  print_warnings(drain_warnings(status));
+  fmt::print(stderr, "{}", drain_members_text(status));
 }
 
-std::string open_calls_obstacle(const model::DrainStatus& status) {
-  if (status.requests + status.connections == 0) return {};
-  const auto busy = std::ranges::find_if(
-      status.instances, [](const model::DrainInstance& row) { return row.requests + row.connections != 0; });
-  const std::string node = printable(status.node);
-  const std::string remedy =
-      busy != status.instances.end()
-          ? fmt::format(
-                "'meshctl traffic {}' lists the callers, and with agent:read, "
-                "'meshctl connections --node {}' lists the connections",
-                printable(busy->service), node)
-          : fmt::format("a replaced agent process may carry them, see 'meshctl restart --status' on {}",
-                        node);
-  return fmt::format("calls are still open (requests: {}, connections: {}); {}", status.requests,
-                     status.connections, remedy);
-}
-
-// Instances that are drained separately stay so.
-std::string failing_checks_obstacle(const model::DrainStatus& status) {
-  std::vector<std::string> ids;
-  for (const model::DrainInstance& row : status.instances)
-    if (!row.drained && row.status == model::CheckStatus::Critical) ids.push_back(printable(row.id));
-  if (ids.empty()) return {};
-  return fmt::format("the checks of {} still fail; see 'meshctl health --state critical'",
-                     fmt::join(ids, ", "));
+Status await_drain(Invocation& run, DrainTarget& target, Duration limit) {
+  if (terminal().interactive) fmt::print(stderr, "waiting for the calls to {} to finish\n", target.name());
+  MESH_TRY(period, drain_quiet_period(run));
+  const Duration sampled_quiet = period.value_or(model::kDrainQuietPeriod);
+  const auto obstacle = [strict = run.has("strict")](const model::DrainStatus& status) {
+    return drain_obstacle(status, strict);
+  };
+  Status finished = target.await({obstacle, limit, sampled_quiet});
+  print_drain_caveats(target.status());
+  if (!finished.ok()) return finished;
+  run.show(target.json(), target.status().evidence
+                              ? fmt::format("{} is drained\n", target.name())
+                              : fmt::format("{} is in maintenance mode, and no open call was seen for {}\n",
+                                            target.name(), format_duration(sampled_quiet)));
+  return {};
 }
 
 Status run_drain(Invocation& run) {
   MESH_TRY(limit, run.timeout(kDrainWait));
+  if (run.has("no-wait") && (run.has("strict") || run.has("quiet-period")))
+    return error(Code::Invalid, "--strict and --quiet-period apply to the wait; omit them or --no-wait");
   MESH_TRY(target, select_drain_target(run));
+  if (const auto spots = drain_blind_spots(target.status()); run.has("strict") && !spots.empty())
+    return error(Code::Unsupported, "--strict cannot verify a drain of {}, so nothing was changed; {}",
+                 target.name(), spots.front());
   if (run.has("dry-run")) {
+    print_drain_caveats(target.status());
     run.show(target.json(), drain_effect_text(target.status()) + "nothing was changed\n");
     return {};
   }
@@ -182,15 +218,12 @@ Status run_drain(Invocation& run) {
     run.show(target.json(), fmt::format("{} is draining\n", target.name()));
     return {};
   }
-  if (terminal().interactive) fmt::print(stderr, "waiting for the calls to {} to finish\n", target.name());
-  MESH_TRY_STATUS(target.await(open_calls_obstacle, kDrainQuietPeriod, limit));
-  run.show(target.json(), fmt::format("{} is drained\n", target.name()));
-  return {};
+  return await_drain(run, target, limit);
 }
 
 Status run_undrain(Invocation& run) {
   MESH_TRY(limit, run.timeout(kUndrainWait));
-  MESH_TRY(target, select_drain_target(run));
+  MESH_TRY(target, select_drain_target(run, run.has("no-wait") ? Duration{} : limit));
   MESH_TRY_STATUS(target.request(net::HttpMethod::Post, run.has("no-wait") ? "undrain?force&" : "undrain?"));
   const std::string node = printable(target.status().node);
   for (const model::DrainInstance& row : target.status().instances) {
@@ -202,7 +235,7 @@ Status run_undrain(Invocation& run) {
     print_warnings(
         {fmt::format("{0} was drained separately; run 'meshctl undrain {0} --node {1}'", row.id, node)});
   }
-  if (!run.has("no-wait")) MESH_TRY_STATUS(target.await(failing_checks_obstacle, {}, limit));
+  if (!run.has("no-wait")) MESH_TRY_STATUS(target.await({undrain_obstacle, limit}));
   run.show(target.json(), fmt::format("{} is {}\n", target.name(),
                                       run.has("no-wait") ? "out of maintenance mode" : "back in service"));
   return {};
@@ -244,32 +277,41 @@ std::vector<Command> drain_commands() {
   const Flag node = {
       .name = "node", .value = "NAME", .help = "the host (default: this one, or the only instance's)"};
   const Flag no_wait = {.name = "no-wait", .help = "return immediately"};
-  return {{.path = "drain",
-           .summary = "Stop new calls to an instance or host, and wait for open ones",
-           .details = "Sets maintenance mode, which lasts through restarts until 'meshctl undrain'. Open\n"
-                      "calls are never cut: after --timeout, it exits with 6 and the mode stays on.\n"
-                      "Draining a service's last healthy instance needs confirmation or --yes.\n"
-                      "Clients that dial the instance's own port, bypassing the mesh, are not awaited.\n\n"
-                      "Requires service:write for an instance, and node:write for a host. On another\n"
-                      "host, that needs a token, or root on a server. See docs/deployments.md.",
-           .arguments = service,
-           .flags = {node,
-                     {.name = "reason", .value = "TEXT", .help = "note shown in the health check"},
-                     {.name = "dry-run", .help = "show the effect and change nothing"},
-                     no_wait},
-           .examples = {{"meshctl drain orders --node host-b", "take one instance out of service"},
-                        {"meshctl drain --node host-b --reason 'kernel upgrade'",
-                         "drain every instance on a host"}},
-           .run = run_drain},
-          {.path = "undrain",
-           .summary = "Restore a drained instance or host, and wait until its checks pass",
-           .details = "The agent first runs the health checks again, so that an application that is\n"
-                      "still starting gets no calls. --no-wait skips that too. If the checks still fail\n"
-                      "after --timeout, it exits with 6 and maintenance mode stays off.",
-           .arguments = service,
-           .flags = {node, no_wait, {.name = "yes", .help = "accepted as in drain; undrain never prompts"}},
-           .examples = {{"meshctl undrain orders --node host-b", "return the instance to service"}},
-           .run = run_undrain}};
+  return {
+      {.path = "drain",
+       .summary = "Stop new calls to an instance or host, and wait for open ones",
+       .details = "Sets maintenance mode, which lasts through restarts until 'meshctl undrain', and\n"
+                  "waits until no call is open and none has begun for the quiet period. Calls are\n"
+                  "never cut: after --timeout, it names the callers, exits with 6 and the mode stays on.\n"
+                  "Draining a service's last healthy instance needs confirmation or --yes.\n"
+                  "Clients that bypass the mesh are named in a warning, and awaited only with --strict.\n"
+                  "Connections between the service's own members are listed, but not awaited.\n\n"
+                  "Requires service:write for an instance, and node:write for a host. On another\n"
+                  "host, that needs a token, or root on a server. See docs/deployments.md.",
+       .arguments = service,
+       .flags = {node,
+                 {.name = "reason", .value = "TEXT", .help = "note shown in the health check"},
+                 {.name = "dry-run", .help = "show the effect and change nothing"},
+                 {.name = "strict",
+                  .help = "also wait for clients that bypass the mesh, and fail if they cannot be seen"},
+                 {.name = "quiet-period",
+                  .value = "TIME",
+                  .help = "required time without a call (default: 2s, or 10s if callers can stay)"},
+                 no_wait},
+       .examples = {{"meshctl drain orders --node host-b", "take one instance out of service"},
+                    {"meshctl drain --node host-b --reason 'kernel upgrade'",
+                     "drain every instance on a host"}},
+       .run = run_drain},
+      {.path = "undrain",
+       .summary = "Restore a drained instance or host, and wait until its checks pass",
+       .details = "The agent first runs the health checks again, so that an application that is\n"
+                  "still starting gets no calls. --no-wait skips that too. If the checks still fail\n"
+                  "after --timeout, it exits with 6 and maintenance mode stays off.\n"
+                  "If the instance is not registered, it first waits up to --timeout for it.",
+       .arguments = service,
+       .flags = {node, no_wait, {.name = "yes", .help = "accepted as in drain; undrain never prompts"}},
+       .examples = {{"meshctl undrain orders --node host-b", "return the instance to service"}},
+       .run = run_undrain}};
 }
 
 }  // namespace mesh::cli

@@ -6,6 +6,7 @@
 #include "base/telemetry/log.h"
 #include "daemon/process/memory_file.h"
 #include "daemon/process/parcel.h"
+#include "model/service/drain_evidence.h"
 
 namespace mesh::daemon {
 
@@ -93,6 +94,7 @@ Status Drainer::on_policy(const RestartPacket& packet) {
   }
   next_poll_ = {};
   silence_timer_.start_after(kPolicySilenceMax);
+  if (packet.message.wants_calls) report_calls();
   if (options_.on_registered) std::exchange(options_.on_registered, nullptr)(packet.message.processes);
   return {};
 }
@@ -130,6 +132,17 @@ void Drainer::pass_quota_counts() {
     if (!file.ok() || !main_->send(message, file->get()).ok()) return;
     meter.with_ledger([this](proxy::QuotaLedger& ledger) { ledger.handed_over(loop_.now(), wall_now()); });
   }
+}
+
+// Without this report, the main process assumes that every connection here concerns the drain.
+void Drainer::report_calls() {
+  options_.proxy.watch_calls(loop_.ref(), [this](std::vector<model::CallActivity> workers) {
+    if (main_ == nullptr) return;
+    model::CallActivities calls{.workers = std::move(workers)};
+    calls.workers.push_back({.unattributed = parcels_.size()});
+    if (const auto file = write_memory_file(encode(calls)); file.ok())
+      (void)main_->send(encode(model::restart_message(model::RestartKind::Calls)), file->get());
+  });
 }
 
 void Drainer::fail_closed(const Error& reason) {

@@ -48,6 +48,7 @@ class Drainer {
   void queue(std::vector<proxy::HandedConnection> connections);
   void flush();
   void pass_quota_counts();
+  void report_calls();
   [[nodiscard]] bool has_tunnels() const {
     return options_.gateway != nullptr && !options_.gateway->is_drained();
   }

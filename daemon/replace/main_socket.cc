@@ -84,6 +84,12 @@ Status MainSocket::handle(Client& client, RestartPacket packet) {
       options_.proxy.api_meter().inherit(std::move(batch));
       return {};
     }
+    case model::RestartKind::Calls: {
+      MESH_TRY(calls, decode_memory_file<model::CallActivities>(packet.attachment.get()));
+      client.calls = std::move(calls);
+      client.calls_reported_at = loop_->now();
+      return {};
+    }
     case model::RestartKind::Connections: {
       auto parcel = unpack(std::move(packet.attachment));
       if (parcel.ok())
@@ -113,9 +119,24 @@ Status MainSocket::answer_poll(Client& client, const model::RestartMessage& poll
   for (const std::string& service : poll.services) policy.view->use(model::Topic::service(service));
   model::RestartMessage response = model::restart_message(model::RestartKind::Policy);
   response.policy_version = export_.version();
+  response.wants_calls = loop_->now() < calls_wanted_until_;
   if (poll.policy_version == 0) response.processes = processes();
   return client.socket->send(encode(response),
                              poll.policy_version == export_.version() ? -1 : export_.file());
+}
+
+std::vector<model::CallActivity> MainSocket::watch_inherited_calls() {
+  constexpr Duration kReportAgeMax = milliseconds(500);
+  const MonoTime now = loop_->now();
+  calls_wanted_until_ = now + model::kDrainWatchTime;
+  std::vector<model::CallActivity> all;
+  for (const Client& client : clients_) {
+    if (client.calls_reported_at && now - *client.calls_reported_at <= kReportAgeMax)
+      all.insert(all.end(), client.calls.workers.begin(), client.calls.workers.end());
+    else if (client.draining)
+      all.push_back({.unattributed = client.draining->connections});
+  }
+  return all;
 }
 
 model::DaemonProcesses MainSocket::processes() const {

@@ -11,6 +11,7 @@
 #include "agent/proxy/proxy.h"
 #include "daemon/replace/policy_export.h"
 #include "daemon/replace/protocol.h"
+#include "model/service/drain_evidence.h"
 #include "net/loop/timer.h"
 
 namespace mesh::daemon {
@@ -34,12 +35,16 @@ class MainSocket {
   // Disconnects all clients, without losing connections that draining processes have already sent.
   void disconnect_clients();
   [[nodiscard]] model::DaemonProcesses processes() const;
+  // The calls of the draining processes. They describe them only while this is called regularly.
+  [[nodiscard]] std::vector<model::CallActivity> watch_inherited_calls();
 
  private:
   struct Client {
     std::unique_ptr<net::PacketSocket> socket;
     std::optional<model::DaemonProcess> draining{};
     MonoTime draining_since{};
+    model::CallActivities calls{};
+    std::optional<MonoTime> calls_reported_at{};
   };
   using Clients = std::list<Client>;
 
@@ -56,6 +61,7 @@ class MainSocket {
   std::unique_ptr<net::Timer> accept_retry_;
   Clients clients_;
   PolicyExport export_;
+  MonoTime calls_wanted_until_{};
 };
 
 }  // namespace mesh::daemon

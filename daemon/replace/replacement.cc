@@ -57,12 +57,11 @@ Status Replacement::serve(AgentServices& mesh, const model::Config& config,
   return predecessor_ == nullptr ? listen() : report_when_serving();
 }
 
-std::uint64_t Replacement::inherited_connections() const {
-  std::uint64_t total = 0;
-  if (main_socket_ != nullptr)
-    for (const model::DaemonProcess& process : main_socket_->processes().draining)
-      total += process.connections;
-  return total;
+std::vector<model::CallActivity> Replacement::watch_inherited_calls() {
+  // Until the commit, the predecessor has not described its connections.
+  if (predecessor_ != nullptr) return {{.watched = Duration{}}};
+  if (main_socket_ == nullptr) return {};
+  return main_socket_->watch_inherited_calls();
 }
 
 Status Replacement::report_when_serving() {

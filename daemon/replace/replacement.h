@@ -3,11 +3,13 @@
 #pragma once
 
 #include <memory>
+#include <vector>
 
 #include "agent/state/catalog_cache.h"
 #include "daemon/commands/node.h"
 #include "daemon/process/process.h"
 #include "daemon/replace/policy_export.h"
+#include "model/service/drain_evidence.h"
 
 namespace mesh::net {
 class PacketSocket;
@@ -39,8 +41,8 @@ class Replacement {
   [[nodiscard]] Status serve(AgentServices& mesh, const model::Config& config,
                              UniqueFunction<void()> on_commit);
   void on_reload(const model::Config& next);
-  // The connections that replaced processes still carry.
-  [[nodiscard]] std::uint64_t inherited_connections() const;
+  // The calls that replaced processes still carry.
+  [[nodiscard]] std::vector<model::CallActivity> watch_inherited_calls();
   // The process is stopping for another reason: abandons a replacement and rejects new ones.
   void cancel();
   // Call after the agent loop has returned. If it stopped for a successor, takes over the data plane.

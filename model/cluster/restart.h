@@ -20,7 +20,8 @@ inline constexpr Duration kSuccessorStepTimeout = seconds(60);    // for each of
   E(0, List, "list") E(1, Restart, "restart") E(2, Done, "done") E(3, Failed, "failed")                \
   E(4, Prepare, "prepare") E(5, Prepared, "prepared") E(6, Start, "start") E(7, Serving, "serving")    \
   E(8, Commit, "commit") E(9, Poll, "poll") E(10, Policy, "policy") E(11, Connections, "connections")  \
-  E(12, Stop, "stop") E(13, Load, "load") E(14, Loaded, "loaded") E(15, QuotaCounts, "quota-counts")
+  E(12, Stop, "stop") E(13, Load, "load") E(14, Loaded, "loaded") E(15, QuotaCounts, "quota-counts")  \
+  E(16, Calls, "calls")
 MESH_ENUM(RestartKind, std::uint8_t, MESH_RESTART_KIND_VALUES)
 
 #define MESH_DAEMON_PROCESS_FIELDS(F)                                                        \
@@ -47,7 +48,8 @@ struct DaemonProcesses {
   F(5, Duration, drain_timeout, "DrainTimeout", "Serving: the successor's setting")          \
   F(6, std::uint64_t, policy_version, "PolicyVersion", "Poll, Policy: 0 means none")        \
   F(7, ListOf<std::string>, services, "Services", "Poll: services in use, to be loaded") \
-  F(8, bool, reads_policy_log, "ReadsPolicyLog", "Prepared: false in release 0.2.0")
+  F(8, bool, reads_policy_log, "ReadsPolicyLog", "Prepared: false in release 0.2.0") \
+  F(9, bool, wants_calls, "WantsCalls", "Policy: a drain is being watched")
 struct RestartMessage {
   MESH_MESSAGE(RestartMessage, MESH_RESTART_MESSAGE_FIELDS)
 };

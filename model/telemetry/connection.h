@@ -38,17 +38,6 @@ struct LiveConnections {
   MESH_MESSAGE(LiveConnections, MESH_LIVE_CONNECTIONS_FIELDS)
 };
 
-// The calls that a drain waits for. Keys are folded.
-struct OpenCalls {
-  struct Count {
-    std::uint64_t requests = 0;     // HTTP
-    std::uint64_t connections = 0;  // that carry something else
-  };
-  std::map<std::string, Count> by_instance{};  // of this host, by ID
-  std::map<std::string, Count> by_gateway{};   // of outside clients, by the gateway's service
-  std::uint64_t inherited = 0;                 // connections of replaced processes, to any destination
-};
-
 // What `meshctl explain` is asked. Names are folded; without a method it is about a connection.
 struct ExplainQuestion {
   std::string source;  // a service, or node/NAME

@@ -147,7 +147,7 @@ class Drains(Shop):
         connection = OpenConnection(self.a, "db", 5432, WEB_USER)
         drain = ("drain", "db-1", "--yes")
         shows(ctl(self.a, *drain, "--timeout", "1s", status=6), "db-1 on host-b", "connections: 1",
-              "meshctl traffic db", "agent:read")
+              "web on host-a (1 open)", "agent:read")
         expect(connection.works(), "the drain cut a connection")
         connection.process.terminate()
         connection.process.communicate()
@@ -180,7 +180,7 @@ class Drains(Shop):
         ctl(self.a, "undrain", "orders", "--node", "host-c")
         old = self.b.daemon.process
         self.b.daemon.process = Adopted(self.b.ctl_json("restart")["Main"]["PID"], old.stdout)
-        shows(ctl(self.b, "drain", "orders", "--timeout", "3s", status=6), "a replaced agent process")
+        shows(ctl(self.b, "drain", "orders", "--timeout", "3s", status=6), "requests: 1", "web on host-a")
         self.install("v1")  # ends the call
         call.process.wait(scaled(30))
         ctl(self.b, "drain", "orders")

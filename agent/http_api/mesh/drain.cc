@@ -1,13 +1,17 @@
 // Handlers of /v1/mesh/drain and /v1/mesh/undrain: maintenance mode, with its effect on the services and the
-// calls that are still open. They run on the host concerned.
+// evidence that calls have stopped. They run on the host concerned.
 #include "model/service/drain.h"
 
 #include <fmt/ranges.h>
 
+#include "agent/drain/scope.h"
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/routes.h"
+#include "model/acl/viewer.h"
 #include "model/acl/visible_traffic.h"
 #include "model/names.h"
+#include "model/routing/terminating_gateway.h"
+#include "model/telemetry/traffic_history.h"
 
 namespace mesh::agent {
 namespace {
@@ -52,14 +56,6 @@ Status check_maintenance_unblocked(const Call& call, const std::string& id) {
   return {};
 }
 
-std::vector<const model::ServiceInstance*> drained_instances(const LocalState& local, const std::string& id) {
-  std::vector<const model::ServiceInstance*> instances;
-  for (const auto& [key, service] : local.services())
-    if (!service.draining && (id.empty() || model::same_name(key, id)))
-      instances.push_back(&service.instance);
-  return instances;
-}
-
 // The worst check of each instance by folded ID, and of the host under "", apart from maintenance mode.
 std::map<std::string, model::CheckStatus> statuses_without_maintenance(const LocalState& local) {
   std::map<std::string, model::CheckStatus> statuses;
@@ -72,21 +68,45 @@ std::map<std::string, model::CheckStatus> statuses_without_maintenance(const Loc
   return statuses;
 }
 
-void add_drain_calls(model::DrainInstance& row, const std::vector<model::OpenCalls>& calls) {
-  const auto add = [&row](const auto& counts, const std::string& name) {
-    const auto found = counts.find(model::fold_name(name));
-    if (found == counts.end()) return;
-    row.requests += found->second.requests;
-    row.connections += found->second.connections;
-  };
-  for (const model::OpenCalls& part : calls) {
-    add(part.by_instance, row.id);
-    add(part.by_gateway, row.service);
+// Hides the names that the client may not read.
+void redact_drain_caller(const model::Rights& rights, model::DrainCaller& caller) {
+  const bool is_named = !caller.direct && !caller.name.starts_with('(');
+  if (is_named && !rights.allows(model::to_read_endpoint(caller.name))) {
+    caller.name = model::kHiddenEndpoint;
+    caller.node.clear();
   }
+  if (!rights.allows(to_read(model::AclResource::Node, caller.node))) caller.node.clear();
 }
 
-model::DrainStatus drain_status_of(Call& call, const std::string& id,
-                                   const std::vector<model::OpenCalls>& calls = {}) {
+void add_drain_evidence(Call& call, model::DrainStatus& status, model::DrainEvidence evidence) {
+  std::map<std::string_view, model::DrainInstance*> visible;
+  for (model::DrainInstance& row : status.instances) visible[row.id] = &row;
+  status.connections = evidence.unattributed;
+  std::array<std::size_t, 2> listed{};  // through the mesh and direct, so that neither crowds out the other
+  for (model::DrainCaller& caller : std::exchange(evidence.callers, {})) {
+    const auto row = visible.find(caller.instance);
+    if (!caller.direct && !caller.member) {
+      status.requests += caller.requests;
+      status.connections += caller.connections;
+      if (row != visible.end()) {
+        row->second->requests += caller.requests;
+        row->second->connections += caller.connections;
+      }
+    }
+    if (++listed.at(caller.direct ? 1 : 0) > model::kDrainCallersListedMax) continue;
+    redact_drain_caller(call.rights(), caller);
+    if (row == visible.end()) {
+      caller.instance = caller.name = model::kHiddenEndpoint;
+      caller.node.clear();
+    }
+    evidence.callers.push_back(std::move(caller));
+  }
+  for (model::DrainBlindSpot& spot : evidence.unchecked)
+    if (!visible.contains(spot.instance)) spot.instance = model::kHiddenEndpoint;
+  status.evidence = std::move(evidence);
+}
+
+model::DrainStatus drain_status_of(Call& call, const std::string& id) {
   const AgentView& view = call.view();
   const model::Node& node = view.local.node();
   const auto is_drained = [&view](const std::string& target) {
@@ -95,14 +115,14 @@ model::DrainStatus drain_status_of(Call& call, const std::string& id,
   model::DrainStatus status{.node = node.name, .drained = is_drained(id)};
   status.published =
       view.connected && (view.catalog.check(node.id, maintenance_check_id(id)) != nullptr) == status.drained;
-  for (const model::OpenCalls& part : calls) status.connections += part.inherited;
   const auto statuses = statuses_without_maintenance(view.local);
   const auto status_of_checks = [&statuses](const std::string& target) {
     const auto found = statuses.find(model::fold_name(target));
     return found == statuses.end() ? model::CheckStatus::Passing : found->second;
   };
   std::map<std::string, model::DrainEffect, model::NameLess> effects;  // by service
-  for (const model::ServiceInstance* instance : drained_instances(view.local, id)) {
+  for (const LocalService* service : drained_services(view.local, id)) {
+    const model::ServiceInstance* instance = &service->instance;
     const bool visible = call.rights().allows(to_read(model::AclResource::Service, instance->name));
     const auto [effect, is_new] = effects.try_emplace(instance->name);
     if (is_new) {
@@ -114,20 +134,20 @@ model::DrainStatus drain_status_of(Call& call, const std::string& id,
                              .service = instance->name,
                              .drained = is_drained(instance->id) || is_drained({}),
                              .status = std::min(status_of_checks(instance->id), status_of_checks({})),
-                             .healthy_elsewhere = effect->second.healthy_elsewhere};
-    add_drain_calls(row, calls);
-    status.requests += row.requests;
-    status.connections += row.connections;
+                             .healthy_elsewhere = effect->second.healthy_elsewhere,
+                             .dialed_directly = keeps_captured_callers(view.catalog, *instance)};
     if (visible) status.instances.push_back(std::move(row));
   }
   return status;
 }
 
 void reply_drain_status(std::unique_ptr<Call> call, const std::string& id) {
-  auto& count = call->parts().host.open_calls;
-  if (!count) return call->reply_message(drain_status_of(*call, id));
-  count([call = std::move(call), id](const std::vector<model::OpenCalls>& calls) {
-    call->reply_message(drain_status_of(*call, id, calls));
+  auto& gather = call->parts().host.drain_evidence;
+  if (!gather) return call->reply_message(drain_status_of(*call, id));
+  gather(id, [call = std::move(call), id](model::DrainEvidence evidence) {
+    model::DrainStatus status = drain_status_of(*call, id);
+    add_drain_evidence(*call, status, std::move(evidence));
+    call->reply_message(status);
   });
 }
 
@@ -181,8 +201,11 @@ void with_drain_target(std::unique_ptr<Call> call, DrainStep step) {
   const AgentView& view = call->view();
   if (!view.catalog.is_partial() || !view.connected) return step(std::move(call), *id);
   model::TopicSet topics;
-  for (const model::ServiceInstance* instance : drained_instances(view.local, *id))
-    topics.insert(model::Topic::service(instance->name));
+  for (const LocalService* service : drained_services(view.local, *id)) {
+    topics.insert(model::Topic::service(service->instance.name));
+    for (const std::string& gateway : model::terminating_gateway_names(view.catalog, service->instance.name))
+      topics.insert(model::Topic::service(gateway));
+  }
   with_topics(std::move(call), std::move(topics),
               [target = *id, step](std::unique_ptr<Call> loaded) { step(std::move(loaded), target); });
 }

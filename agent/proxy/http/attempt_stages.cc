@@ -95,6 +95,8 @@ namespace {
 Step select_instance(StageContext& context) {
   if (!context.instances.next(context.worker.selector(), selection_of(context), context.attempt.began))
     return context.respond(context.instances.nobody());
+  if (context.from.outsider)
+    context.worker.note_call(outside_call(model::CallKind::Request, context.from.source));
   const MeshEndpoint& endpoint = context.instances.endpoint();
   assign_recycled(context.attempt.endpoint, endpoint.instance_id);
   if (endpoint.local) assign_recycled(context.attempt.instance, endpoint.instance_id);
@@ -170,6 +172,8 @@ net::HttpClientPool& application_pool(StageContext& context, std::string_view po
 
 Step forward_to_application(StageContext& context) {
   const LocalInstance& instance = *context.instance;
+  context.worker.note_call(
+      {model::CallKind::Request, instance.id, context.from.source.text(), context.from.node_id});
   assign_recycled(context.attempt.endpoint, context.attempt.instance);
   net::HttpRequest head = head_for_application(context);
   HttpStages& stages = context.call.stages();

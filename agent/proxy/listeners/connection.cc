@@ -88,6 +88,8 @@ model::Decision Connection::decide(const std::string& id, const LocalInstance* i
   model::Decision decision = authorize_now();
   note_audit(decision);
   worker_.admission().count_flow(source_, instance, decision);
+  if (decision.allowed && instance != nullptr)
+    worker_.note_call({model::CallKind::Connection, instance->id, source_.text(), direction_ == Direction::Inbound ? peer_node_id() : std::string_view()});
   return decision;
 }
 
@@ -137,6 +139,7 @@ void Connection::relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<
                        const RelayStart& start, const model::Timeouts& timeouts) {
   const Duration took = worker_.loop().now() - accepted_at_;
   worker_.metrics().set_up(direction_, took);
+  if (direction_ == Direction::Outbound && from_elsewhere()) worker_.note_call(outside_call(model::CallKind::Connection, source_));
   if (worker_.taps().any()) worker_.taps().show({direction_, source_.text(), destination_, {}, took, instance_}, model::TapEvent::Opened, 0, 0);
   start_relay(std::move(source), std::move(destination), start, timeouts);
 }
@@ -187,7 +190,7 @@ void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteSt
   call_state_ = CallState::None;
   if (direction_ == Direction::Outbound) table_.rounds().join(*this, worker_.loop().now() + rest_delay());
   http_ = std::make_unique<HttpCalls>(
-      worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), refusal ? std::make_shared<const EndReport>(std::move(*refusal)) : nullptr, party_.caller, outsider_, pinned_, direct_, ingress_client_, frontend_, container_ip_, std::string(peer_node_id())}, std::move(client), std::move(early), worker_.share_of(party_),
+      worker_, HttpOrigin{direction_, source_, destination_, port, client->remote(), refusal ? std::make_shared<const EndReport>(std::move(*refusal)) : nullptr, party_.caller, outsider_, pinned_, direct_, ingress_client_, frontend_, container_ip_, std::string(peer_node_id()), captured_}, std::move(client), std::move(early), worker_.share_of(party_),
       [this](EndReport report) {
         if (report.endpoint.starts_with(kUnexpectedProxyHeader)) destination_ = {};  // a fault of the listener, not of its service
         finish(std::move(report));
@@ -386,6 +389,7 @@ void Connection::fill_state(ConnectionState& state) const {
   state.instance = instance_;
   state.pinned = pinned_;
   if (frontend_.port != 0) state.frontend = frontend_.to_string();
+  if (captured_.port != 0) state.captured = captured_.to_string();
   if (container_ip_) state.container_ip = container_ip_->to_string();
   state.peer = peer_;
   state.from_elsewhere = from_elsewhere();
@@ -403,6 +407,7 @@ void Connection::take_state(const ConnectionState& before, const net::Endpoint& 
   instance_ = before.instance;
   pinned_ = before.pinned;
   if (const auto frontend = net::Address::parse(before.frontend); frontend.ok()) frontend_ = *frontend;
+  if (const auto captured = net::Address::parse(before.captured); captured.ok()) captured_ = *captured;
   if (const auto ip = net::IpAddress::parse(before.container_ip); ip.ok()) container_ip_ = *ip;
   peer_ = before.peer;
   accepted_at_ -= before.age;
@@ -462,17 +467,25 @@ model::LiveConnection Connection::live() const {
   return out;
 }
 
-void Connection::add_open_calls(model::OpenCalls& calls) const {
+// A UDP tunnel is not a call: it stays open while idle, and its delivery notes each datagram.
+void Connection::add_open_calls(OpenCalls& calls) const {
   const bool at_gateway = direction_ == Direction::Outbound && from_elsewhere();
+  const std::string_view caller_node = direction_ == Direction::Inbound ? peer_node_id() : std::string_view();
   if (http_) {
     const std::vector<HttpCall*> running = http_->running();
-    if (at_gateway) calls.by_gateway[model::fold_name(source_.text())].requests += running.size();
+    if (at_gateway) calls.add(outside_call(model::CallKind::Request, source_), running.size());
     for (const HttpCall* call : running)
-      if (const std::string& id = call->current().instance; !id.empty()) ++calls.by_instance[model::fold_name(id)].requests;
-  } else if (!resting_) {
-    if (at_gateway && relay_) ++calls.by_gateway[model::fold_name(source_.text())].connections;
-    if (!instance_.empty()) ++calls.by_instance[model::fold_name(instance_)].connections;
+      if (const std::string& id = call->current().instance; !id.empty()) calls.add({model::CallKind::Request, id, source_.text(), caller_node});
+  } else if (relay_ || call_state_ == CallState::Pending) {
+    if (at_gateway && relay_) calls.add(outside_call(model::CallKind::Connection, source_));
+    if (!instance_.empty() && (relay_ || authorize_now().allowed)) calls.add({model::CallKind::Connection, instance_, source_.text(), caller_node});
   }
+}
+
+void Connection::on_instance_down(model::InstanceHash instance, const std::string& port) {
+  if (finished_ || captured_.port == 0 || pinned_ != instance || table_.is_held()) return;  // held: it may have been handed over
+  if (resting_ && resting_->port == port) end_rest();
+  if (http_ && http_->port() == port) http_->shut_down(kNever);
 }
 
 void Connection::cut(EndReport report) {

@@ -34,6 +34,7 @@ namespace mesh::proxy {
 class ConnectionTable;
 class HttpCalls;
 class IngressClient;
+class OpenCalls;
 class WorkerContext;
 struct ConnectionState;
 struct HandedConnection;
@@ -57,6 +58,8 @@ class Connection : private Rounds::Visited {
   void report_use() const;
   // Adds what an outbound connection has carried since the last call, and what it waits for, to the CallTally.
   void tally_in_flight();
+  // Closes an HTTP connection that is pinned to this port once its requests have ended, as the instance's exit would.
+  void on_instance_down(model::InstanceHash instance, const std::string& port);
   // Resets both sides and finishes.
   void cut(EndReport report);
   // So that another process can go on with it: no further request begins here. What is not settled by the deadline ends.
@@ -74,7 +77,7 @@ class Connection : private Rounds::Visited {
   [[nodiscard]] const CallerName& source() const { return source_; }
   [[nodiscard]] const ServiceName& destination() const { return destination_; }
   [[nodiscard]] model::LiveConnection live() const;
-  void add_open_calls(model::OpenCalls& calls) const;
+  void add_open_calls(OpenCalls& calls) const;
 
  protected:
   // Lets go of everything that could call back, but the relay. The streams are reset.
@@ -125,6 +128,7 @@ class Connection : private Rounds::Visited {
   ServiceName destination_;  // service called; empty: not known yet
   model::InstanceHash pinned_ = model::kAnyInstance;  // outbound: the instance that the client addressed
   net::Address frontend_;                             // outbound: the frontend that selected it; port 0 if none
+  net::Address captured_;                             // outbound: the registered address that did; port 0 if none
   std::optional<net::IpAddress> container_ip_;        // outbound: set if the client is in a container
   Party party_;              // what it counts for, once admitted
   BreakerPlace upstream_place_;  // as a connection, or as the request that ended its HTTP

@@ -198,7 +198,7 @@ void InboundConnection::preface_read(ByteView rest) {
   early_.assign(rest);
   auto preface = reader_.preface();
   if (!preface.ok()) return refuse({ReasonCode::ProtocolError, preface.error().message, {}});
-  if (!preface->probe_instance.empty()) return serve_probe(*preface);
+  if (!preface->probe_instance.empty()) return preface->watch ? serve_watch(*preface) : serve_probe(*preface);
   if (!preface->udp_instance.empty()) preface->instance = preface->udp_instance;
   call(*preface);
 }
@@ -208,6 +208,19 @@ void InboundConnection::serve_probe(const Preface& preface) {
       worker_, std::move(stream_),
       ApplicationCheck::Options{source_.text(), destination_, preface.probe_instance, preface.port},
       [this](ReasonCode reason) { finish({reason, "probe", {}}); });
+}
+
+// A watch ends as a refused call does: input is dropped, and the source closes after the last status.
+void InboundConnection::serve_watch(const Preface& preface) {
+  refusal_ = std::make_unique<EndReport>();
+  auto send = [this](PrefaceStatus status) {
+    if (!status.watching) timer_->start_after(kRefusedLingerTime);
+    stream_->write_owned(encode_status(std::move(status)));
+  };
+  watch_ = std::make_unique<PortWatch>(worker_, table_.port_polls(),
+                                       ApplicationCheck::Options{source_.text(), destination_, preface.probe_instance, preface.port}, std::move(send));
+  stream_->resume_reading();
+  table_.tell_if_ending(*this);
 }
 
 void InboundConnection::call(const Preface& preface) {
@@ -251,7 +264,8 @@ void InboundConnection::serve_udp(const LocalInstance* instance, const std::stri
   auto own = std::make_shared<MeshEndpoint>();
   own->node_id = worker_.snapshot()->node_id;
   own->instance_id = instance->id;
-  UdpDelivery::Options options{port, party_.caller, client, table_.udp().meters.of({Direction::Inbound, source_, destination_, std::move(own)})};
+  UdpDelivery::Options options{port, party_.caller, client, table_.udp().meters.of({Direction::Inbound, source_, destination_, std::move(own)}),
+                               source_.text(), std::string(peer_node_id())};
   udp_ = std::make_unique<InboundUdpTunnel>(table_.udp(), *instance, std::move(options), std::move(stream_),
                                             [this](EndReport report) { finish(std::move(report)); });
   udp_->start(std::exchange(early_, {}), worker_.share_of(party_));
@@ -260,6 +274,7 @@ void InboundConnection::serve_udp(const LocalInstance* instance, const std::stri
 
 void InboundConnection::wind_down() {
   if (udp_) udp_->wind_down();
+  if (watch_) finish({});
 }
 
 // ---- the program ----
@@ -328,6 +343,7 @@ void InboundConnection::release() {
   caller_wait_.reset();
   connect_.reset();
   probe_.reset();
+  watch_.reset();
   udp_.reset();
   timer_.reset();
   if (accepted_) accepted_->reset();

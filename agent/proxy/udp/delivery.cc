@@ -205,6 +205,7 @@ bool UdpDelivery::deliver_run(std::uint32_t id, std::span<const ByteView>& datag
     std::size_t count = 1;
     while (count < datagrams.size() && pacer_.take(datagrams[count].size())) ++count;
     flow->socket.send(datagrams.first(count));
+    note_traffic();
     count_taken(datagrams.first(count));
     datagrams = datagrams.subspan(count);
   }
@@ -233,6 +234,11 @@ UdpDelivery::Flow* UdpDelivery::flow_for(std::uint32_t id, std::uint32_t datagra
   return nullptr;
 }
 
+void UdpDelivery::note_traffic() {
+  context_.worker.note_call(
+      {model::CallKind::Datagram, instance_.id, options_.source, options_.source_node_id});
+}
+
 void UdpDelivery::count_taken(std::span<const ByteView> datagrams) {
   taken_ += static_cast<std::uint32_t>(datagrams.size());
   if (options_.meter == nullptr) return;
@@ -241,6 +247,7 @@ void UdpDelivery::count_taken(std::span<const ByteView> datagrams) {
 
 void UdpDelivery::send_replies(std::uint32_t id, std::span<const ByteView> datagrams) {
   has_replies_ = true;
+  note_traffic();
   if (observer_.is_congested())
     return drop(ReasonCode::Overloaded, static_cast<std::uint32_t>(datagrams.size()));
   Bytes frames;

@@ -34,6 +34,8 @@ class UdpDelivery {
     std::string caller;  // whose limit the flows count against
     ClientIp client;
     std::shared_ptr<UdpMeter> meter;  // null if the source is this agent, which counts for itself
+    std::string source{};             // the caller's name, and the ID of its node unless that is this one
+    std::string source_node_id{};
   };
 
   // REQUIRES check_udp_port().
@@ -58,6 +60,7 @@ class UdpDelivery {
   [[nodiscard]] bool deliver();
   [[nodiscard]] bool deliver_run(std::uint32_t id, std::span<const ByteView>& datagrams);
   [[nodiscard]] Flow* flow_for(std::uint32_t id, std::uint32_t datagrams);
+  void note_traffic();
   void count_taken(std::span<const ByteView> datagrams);
   void send_replies(std::uint32_t id, std::span<const ByteView> datagrams);
   void drop(model::ReasonCode reason, std::uint32_t count);

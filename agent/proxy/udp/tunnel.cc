@@ -78,7 +78,7 @@ void UdpTunnel::dial_local() {
   const model::Decision decision = decide(instance->id, instance);
   if (!decision.allowed) return fail({decision.reason, "denied by this host's policy", decision.rule}, false);
   UdpDelivery::Options options{target_.port, target_.caller(),
-                               local_client(snapshot, target_.sender, std::nullopt), nullptr};
+                               local_client(snapshot, target_.sender, std::nullopt), nullptr, source_.text()};
   delivery_ = std::make_unique<UdpDelivery>(table_.udp(), *instance, std::move(options),
                                             static_cast<UdpDelivery::Observer&>(*this));
   opened();

@@ -154,10 +154,11 @@ std::vector<std::string> Agents::resources_in_use(bool connections) const {
     note(number == 0 && retains_a_body(), "the quota of retained bodies");
     note(budgets.queue->total() != 0, "the buffer budget");
     note(budgets.queue->windows.used != 0, "the budget of HTTP/2 windows");
-    model::OpenCalls calls;
+    proxy::OpenCalls calls;
     for (const proxy::Connection* connection : host.worker.connections().all())
       connection->add_open_calls(calls);
-    note(!calls.by_instance.empty(), "a running call");
+    note(std::ranges::any_of(calls.counts(), [](const auto& row) { return !row.first.outside; }),
+         "a running call");
     if (!connections) continue;
     note(metrics_of(number).families.open_now != 0, "a connection");
     note(!budgets.connections.take(party, 1).ok(), "the connection budget");

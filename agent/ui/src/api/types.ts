@@ -77,7 +77,25 @@ export interface Drain {
     HealthyElsewhere: number;
     Requests: number;
     Connections: number;
+    DialedDirectly?: boolean;
   }[];
+  /** Absent if the node runs an older release. */
+  Evidence?: {
+    Finished: boolean;
+    QuietPeriod: string;
+    Callers: DrainCaller[];
+    Unattributed: number;
+    Unchecked: { Instance: string; Reason: string }[];
+  };
+}
+
+export interface DrainCaller {
+  Instance: string;
+  Name: string;
+  Node: string;
+  Direct: boolean;
+  Member: boolean;
+  Active: boolean;
 }
 
 export interface Summary {
@@ -211,6 +229,8 @@ export interface Problem {
   Events: { Time: string; Kind: string; Name: string; Summary: string; Change?: number }[];
   Actions: ProblemAction[];
   Rule?: string;
+  /** `Service` denies a caller, and is not failing itself. */
+  Denial?: boolean;
   Silence?: { ID: string; Until: string; Why: string };
 }
 
@@ -233,6 +253,34 @@ export interface Flow extends Pair {
   Refused?: number;
   Audited?: number;
   Granted?: number;
+  /** The verdict of the current policy. Absent if the token cannot read it. */
+  Current?: "allowed" | "granted" | "audited" | "denied" | "conditional";
+}
+
+/** Connections that bypass the mesh. */
+export interface DirectFlow {
+  Destination: string;
+  Address?: string;
+  Node?: string;
+  Source?: string;
+  Unit?: string;
+  Count: number;
+  Open?: number;
+}
+
+/** What a response that rests on recorded flows reports about the record. */
+export interface CallerRecord {
+  /** Absent if the leader is of an older release. */
+  Coverage?: {
+    Since: string;
+    Until: string;
+    Gaps: { Text: string }[];
+    /** Services whose direct connections are not counted on every host. */
+    Uncounted?: string[];
+    DirectSince?: string;
+  };
+  Direct?: DirectFlow[];
+  LeftOut?: number;
 }
 
 export interface Tax {
@@ -300,6 +348,14 @@ export interface HttpMatch {
   QueryParam?: { Name: string }[];
 }
 
+export type ProtectionStage = "open" | "observed" | "protected";
+
+export interface Protection {
+  Stage: ProtectionStage;
+  Public?: boolean;
+  Except?: string[];
+}
+
 export interface Intention {
   SourceName: string;
   DestinationName: string;
@@ -309,6 +365,8 @@ export interface Intention {
   Description?: string;
   Meta?: unknown;
   JWT?: unknown;
+  /** A write that omits it retains the stored one. */
+  Protection?: Protection;
   UpdatedAt: string;
   ModifyIndex: number;
 }
@@ -338,18 +396,18 @@ export interface Entry {
   ModifyIndex: number;
 }
 
-export interface Preview {
+export interface PlannedRequest {
+  Method: string;
+  Path: string;
+  Body?: string;
+}
+
+export interface Preview extends CallerRecord {
   Errors: { Line: number; Message: string }[];
-  Changes: (Entry & {
-    Change: string;
-    Lines: string[];
-    Effects: string[];
-    Denied: string;
-    Method: string;
-    Path: string;
-    Body: string;
-  })[];
+  Changes: (Entry &
+    PlannedRequest & { Change: string; Lines: string[]; Effects: string[]; Denied: string })[];
   Flows: { Result: string; Flow: Flow }[];
+  DirectDenied: DirectFlow[];
   FlowsTested: number;
   FlowsError: string;
   Warnings: string[];
@@ -363,6 +421,7 @@ interface HistoryRow {
   Action?: string;
   Audit?: boolean;
   Permissions?: unknown[];
+  Protection?: Protection;
 }
 
 export interface HistoryEntry {

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { json, request } from "../api/client";
 import { useAction, useQuery } from "../api/query";
 import { nodeUrl } from "../api/reads";
-import type { Check, Drain, Service } from "../api/types";
+import type { Check, Drain, DrainCaller, Service } from "../api/types";
 import { Copy, Field, Form, WriteButton } from "../components/controls";
 import { Dialog, DialogButtons, dialog } from "../components/dialog";
 import { Loaded, Notice } from "../components/layout";
@@ -17,23 +17,69 @@ interface Target {
   instance?: Service;
 }
 
-/** Callers learn of a drain shortly after the catalog does. */
-const QUIET_MS = 2000;
-
 const permissionFor = ({ node, instance }: Target) =>
   instance ? `service:write:${instance.Service}` : `node:write:${node}`;
 
 export const isMaintenance = (check: Check) => check.Type === "maintenance";
 
-function Progress({ drain, time }: { drain: Drain; time: number }) {
-  const [quiet] = useState<{ since?: number }>({});
-  const isQuiet = drain.Published && drain.Requests + drain.Connections === 0;
-  quiet.since = isQuiet ? (quiet.since ?? time) : undefined;
-  if (time - (quiet.since ?? time) >= QUIET_MS) return <Notice tone="good">All calls have finished.</Notice>;
+function callerNames(drain: Drain, wanted: (caller: DrainCaller) => boolean) {
+  const callers = drain.Evidence?.Callers.filter(wanted) ?? [];
+  const names = new Set(callers.map(({ Name, Node }) => (Node ? `${Name} on ${Node}` : Name)));
+  return names.size > 0 ? nameList([...names]) : "";
+}
+
+function waitingFor(drain: Drain) {
+  const { Evidence: evidence } = drain;
+  if (!drain.Published) return "Waiting for the servers to publish the drain.";
+  if (!evidence)
+    return drain.Requests + drain.Connections > 0 ? "Waiting for calls to finish." : "No call is open now.";
+  const callers = callerNames(drain, (caller) => caller.Active && !caller.Direct && !caller.Member);
+  if (callers) return `Waiting for calls from ${callers} to stop.`;
+  if (evidence.Unattributed > 0) return "Waiting for the connections of a replaced agent process.";
+  return `Waiting for ${evidence.QuietPeriod} without a call.`;
+}
+
+function Progress({ drain }: { drain: Drain }) {
+  if (!drain.Published || !drain.Evidence?.Finished) return <Notice tone="warn">{waitingFor(drain)}</Notice>;
+  const { Callers: callers, Unchecked: unchecked } = drain.Evidence;
+  const isComplete = unchecked.length === 0 && !callers.some((caller) => caller.Active || caller.Direct);
   return (
-    <Notice tone="warn">
-      {drain.Published ? "Waiting for calls to finish." : "Waiting for the servers to publish the drain."}
+    <Notice tone="good">
+      All calls {isComplete ? "" : "from other services in the mesh "}have finished.
     </Notice>
+  );
+}
+
+/** The callers that a drain does not stop or await, and those that the agent cannot see. */
+function Caveats({ drain }: { drain: Drain }) {
+  const pinned = drain.Instances.filter((row) => row.DialedDirectly).map((row) => row.ID);
+  const direct = callerNames(drain, (caller) => caller.Direct && !caller.Member);
+  const members = callerNames(drain, (caller) => caller.Member && caller.Active);
+  const unchecked = drain.Evidence?.Unchecked.map((spot) => `${spot.Instance} (${spot.Reason})`) ?? [];
+  return (
+    <>
+      <Notice tone="warn">
+        {!drain.Evidence &&
+          "This node runs an older release, which sees neither short calls nor connections that bypass the mesh."}
+      </Notice>
+      <Notice tone="warn">
+        {pinned.length > 0 &&
+          !drain.Evidence?.Finished &&
+          `Because of dialed_directly, captured callers will not leave ${nameList(pinned)}.`}
+      </Notice>
+      <Notice tone="warn">
+        {direct && `A drain does not stop these clients, which bypass the mesh: ${direct}.`}
+      </Notice>
+      <Notice tone="warn">
+        {unchecked.length > 0 &&
+          `Clients that bypass the mesh could not be checked for ${nameList(unchecked)}.`}
+      </Notice>
+      {members && (
+        <p class="muted">
+          Connections from the service's own members or their hosts are not awaited: {members}.
+        </p>
+      )}
+    </>
   );
 }
 
@@ -56,11 +102,11 @@ const Instances = ({ drain }: { drain: Drain }) => (
 
 interface DrainFormProps extends Target {
   drain: Drain;
-  /** When `drain` was read. Undefined if it is out of date. */
-  time?: number;
+  /** False if the latest request for `drain` failed. */
+  isCurrent: boolean;
 }
 
-function DrainForm({ node, instance, drain, time }: DrainFormProps) {
+function DrainForm({ node, instance, drain, isCurrent }: DrainFormProps) {
   const service = instance?.ID;
   // The button changes only after the user's own request, never between a look and a click.
   const [{ Drained: drained, LastOf: lastOf }, setShown] = useState(drain);
@@ -79,13 +125,14 @@ function DrainForm({ node, instance, drain, time }: DrainFormProps) {
   return (
     <Form onSubmit={() => run(submit)}>
       {drain.Drained ? (
-        time && <Progress drain={drain} time={time} />
+        isCurrent && <Progress drain={drain} />
       ) : (
         <p>Callers will send new calls elsewhere. Open calls continue.</p>
       )}
       <Notice>
         {force && `This leaves ${nameList(lastOf)} without a healthy instance, so calls will fail.`}
       </Notice>
+      <Caveats drain={drain} />
       {drain.Instances.length > 0 && <Instances drain={drain} />}
       {drained ? (
         <p class="muted">Restoring runs the health checks again first.</p>
@@ -109,10 +156,10 @@ function DrainForm({ node, instance, drain, time }: DrainFormProps) {
 
 function DrainDialog({ node, instance }: Target) {
   const result = useQuery<Drain>(nodeUrl("mesh/drain", node, { service: instance?.ID }), { every: 1 });
-  const time = result.error ? undefined : result.time;
+  const isCurrent = !result.error;
   return (
     <Dialog title={`Drain ${instance ? `${instance.ID} on ${node}` : node}`}>
-      <Loaded result={result}>{(drain) => <DrainForm {...{ node, instance, drain, time }} />}</Loaded>
+      <Loaded result={result}>{(drain) => <DrainForm {...{ node, instance, drain, isCurrent }} />}</Loaded>
     </Dialog>
   );
 }

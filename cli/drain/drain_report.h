@@ -1,0 +1,30 @@
+// Describes the state of a drain: its effect, what it still waits for, and what it does not cover. Pure.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "model/service/drain.h"
+
+namespace mesh::cli {
+
+// Why a drain or undrain has not finished.
+struct DrainObstacle {
+  std::string text{};  // printable; completes "after 5m0s ..."
+  Duration ago{};      // since it was last observed
+};
+
+// Without evidence from the agent, this reports only the calls that are open now.
+[[nodiscard]] std::optional<DrainObstacle> drain_obstacle(const model::DrainStatus& status, bool strict);
+[[nodiscard]] std::optional<DrainObstacle> undrain_obstacle(const model::DrainStatus& status);
+
+[[nodiscard]] std::string drain_effect_text(const model::DrainStatus& status);
+// What the agent cannot observe.
+[[nodiscard]] std::vector<std::string> drain_blind_spots(const model::DrainStatus& status);
+// The callers that bypass the mesh, and the blind spots.
+[[nodiscard]] std::vector<std::string> drain_warnings(const model::DrainStatus& status);
+// A line with the service's own members that are still connected, or nothing.
+[[nodiscard]] std::string drain_members_text(const model::DrainStatus& status);
+
+}  // namespace mesh::cli

@@ -1,0 +1,41 @@
+#include "cli/drain/drain_report.h"
+
+#include "tests/test.h"
+
+namespace mesh::cli::drain_report_test {
+
+bool mentions(const std::string& text, std::string_view part) { return text.find(part) != std::string::npos; }
+
+model::DrainStatus drained_wiki() {
+  return {
+      .node = "app2", .drained = true, .published = true, .instances = {{.id = "wiki", .service = "wiki"}}};
+}
+
+TEST_CASE("drain report: an older agent's silence is no evidence") {
+  model::DrainStatus status = drained_wiki();
+  EXPECT_FALSE(drain_obstacle(status, false));
+  EXPECT(mentions(drain_warnings(status).at(0), "app2 runs an older release"));
+  EXPECT(drain_obstacle(status, true));
+  status.requests = status.instances[0].requests = 1;
+  EXPECT(mentions(drain_obstacle(status, false).value_or(DrainObstacle{}).text, "requests: 1"));
+}
+
+TEST_CASE("drain report: what the agent cannot see is a warning, and fails a strict drain") {
+  model::DrainStatus status = drained_wiki();
+  status.evidence = model::DrainEvidence{.finished = true};
+  EXPECT_FALSE(drain_obstacle(status, true));
+  EXPECT(drain_warnings(status).empty());
+  status.evidence->unchecked = {{"wiki", "it has its own network namespace"}};
+  EXPECT_FALSE(drain_obstacle(status, false));
+  EXPECT(mentions(drain_warnings(status).at(0), "could not be checked for wiki"));
+  EXPECT(drain_obstacle(status, true));
+}
+
+TEST_CASE("drain report: the connections of a replaced process of an older release are awaited") {
+  model::DrainStatus status = drained_wiki();
+  status.connections = 2;
+  status.evidence = model::DrainEvidence{.unattributed = 2};
+  EXPECT(mentions(drain_obstacle(status, false).value_or(DrainObstacle{}).text, "a replaced agent process"));
+}
+
+}  // namespace mesh::cli::drain_report_test
