@@ -157,7 +157,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<TokenSecretService>();
   add_service<SessionService>(options.silence_timeout, health_->failed_members());
   add_service<CanaryDuty>();
-  add_service<FlowService>();
+  add_service<FlowService>(traffic_folder(options.data_dir));
   auto& traffic = add_service<TrafficService>(traffic_folder(options.data_dir));
   add_service<ProblemService>(traffic);
   add_service<OverviewService>();

@@ -14,12 +14,19 @@
 #include "base/schema/message.h"
 #include "base/time.h"
 #include "model/service/service.h"
+#include "model/telemetry/caller_record.h"
 
 namespace mesh::model {
 
 inline constexpr std::size_t kFlowsOfAgentMax = 8'192;
 inline constexpr std::size_t kFlowsToldMax = 16'384;      // in one answer
 inline constexpr Duration kFlowKept = hours(30 * 24);     // since it was seen last
+
+// What the current policy decides (flow_verdict.h). Conditional: it depends on what the record omits, such as a token.
+#define MESH_CURRENT_VERDICT_VALUES(E)                                                                       \
+  E(0, Unknown, "unknown") E(1, Allowed, "allowed") E(2, Granted, "granted") E(3, Audited, "audited")        \
+  E(4, Denied, "denied") E(5, Conditional, "conditional")
+MESH_ENUM(CurrentVerdict, std::uint8_t, MESH_CURRENT_VERDICT_VALUES)
 
 #define MESH_FLOW_FIELDS(F)                                                                                  \
   F(1, std::string, source, "Source", "who calls: a service, or node/NAME")                                  \
@@ -32,7 +39,8 @@ inline constexpr Duration kFlowKept = hours(30 * 24);     // since it was seen l
   F(8, std::uint64_t, count, "Count", "since then")                                                          \
   F(9, std::uint64_t, refused, "Refused", "of these, by policy: all or none", kOmitEmpty)                    \
   F(10, std::uint64_t, audited, "Audited", "of these, let through by an audit alone", kOmitEmpty)             \
-  F(11, std::uint64_t, granted, "Granted", "of these, let through by a grant: all or none", kOmitEmpty)
+  F(11, std::uint64_t, granted, "Granted", "of these, let through by a grant: all or none", kOmitEmpty) \
+  F(20, CurrentVerdict, current, "Current", "only in API responses: the verdict of the current policy", kOmitEmpty)
 struct Flow {
   MESH_MESSAGE(Flow, MESH_FLOW_FIELDS)
 };
@@ -111,24 +119,37 @@ inline constexpr std::string_view kFlowsPath = "/mesh.Server/Flows";            
 // whole: these are all that the agent has; else they take the place of those that it has told before.
 #define MESH_FLOW_REPORT_FIELDS(F)                                                                           \
   F(1, bool, whole, "Whole", "")                                                                             \
-  F(2, ListOf<Flow>, flows, "Flows", "")
+  F(2, ListOf<Flow>, flows, "Flows", "")                                                                     \
+  F(3, ListOf<DirectFlow>, direct, "Direct", "like Flows: each replaces the row that was reported before")   \
+  F(4, ListOf<HostPorts>, ports, "Ports", "of all local services that have a port, in every report")         \
+  F(5, WallTime, since, "Since", "the agent has recorded flows since then; 0: it does not say")              \
+  F(6, WallTime, lost_at, "LostAt", "when it last dropped a row or a call")                                  \
+  F(7, std::uint64_t, watched_hash, "WatchedHash", "of the addresses that it watches")                       \
+  F(8, std::string, watch_fault, "WatchFault", "why it cannot see its processes' short direct connections")
 struct FlowReport {
   MESH_MESSAGE(FlowReport, MESH_FLOW_REPORT_FIELDS)
 };
-#define MESH_FLOW_REPORT_RESPONSE_FIELDS(F) F(1, bool, wants_all, "WantsAll", "this leader knows nothing of the agent yet")
+#define MESH_FLOW_REPORT_RESPONSE_FIELDS(F)                                                                  \
+  F(1, bool, wants_all, "WantsAll", "this leader knows nothing of the agent yet")                            \
+  F(2, std::uint64_t, watched_hash, "WatchedHash", "0: there is nothing to watch")                           \
+  F(3, ListOf<WatchedAddress>, watched, "Watched", "only if the report has another hash")
 struct FlowReportResponse {
   MESH_MESSAGE(FlowReportResponse, MESH_FLOW_REPORT_RESPONSE_FIELDS)
 };
 
 #define MESH_FLOWS_REQUEST_FIELDS(F)                                                                         \
   F(1, std::string, service, "Service", "that calls or is called; empty: all")                               \
-  F(2, Duration, since, "Since", "seen at most so long ago; 0: ever")
+  F(2, Duration, since, "Since", "seen at most so long ago; 0: ever")                                        \
+  F(3, bool, ports_only, "PortsOnly", "return only Ports, and only those that are counted, closed or local")
 struct FlowsRequest {
   MESH_MESSAGE(FlowsRequest, MESH_FLOWS_REQUEST_FIELDS)
 };
 #define MESH_FLOWS_RESPONSE_FIELDS(F)                                                                        \
   F(1, ListOf<Flow>, flows, "Flows", "by destination and source")                                            \
-  F(2, std::uint64_t, left_out, "LeftOut", "beyond the most that are told", kOmitEmpty)
+  F(2, std::uint64_t, left_out, "LeftOut", "beyond the most that are told", kOmitEmpty)                      \
+  F(3, ListOf<DirectFlow>, direct, "Direct", "connections that bypass the mesh", kOmitEmpty)                 \
+  F(4, ListOf<HostPorts>, ports, "Ports", "of the requested service, from the hosts that report now", kOmitEmpty) \
+  F(5, std::optional<RecordCoverage>, coverage, "Coverage", "absent if the leader is of an older release", kOmitEmpty)
 struct FlowsResponse {
   MESH_MESSAGE(FlowsResponse, MESH_FLOWS_RESPONSE_FIELDS)
 };

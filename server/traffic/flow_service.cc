@@ -3,137 +3,149 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/clock.h"
-#include "model/policy/authorize.h"
-#include "model/names.h"
-#include "model/peering/service_key.h"
-#include "model/telemetry/path_template.h"
-#include "model/identity/token.h"
+#include "base/telemetry/log.h"
 
 namespace mesh::server {
-
 namespace {
 
-constexpr std::size_t kFlowReportBytesMax = 8 * 1024 * 1024;
-constexpr DecodeLimits kFlowsMax{.size_max = kFlowReportBytesMax, .memory_max = 4 * kFlowReportBytesMax};
-constexpr std::size_t kMethodBytesMax = 32;
-constexpr std::size_t kPathBytesMax = model::kTemplateBytesMax + 2;  // with "/*"
+constexpr std::size_t kFlowReportBytesMax = std::size_t{12} << 20;
+constexpr DecodeLimits kFlowReportLimits{.size_max = kFlowReportBytesMax,
+                                         .memory_max = 4 * kFlowReportBytesMax};
+constexpr std::size_t kFlowRequestCost = 64;  // in rows, in addition to those of a report
+constexpr std::size_t kFlowReadCost = 1'024;  // the same
+constexpr std::size_t kFlowSavedBytesPerSecond = std::size_t{512} << 10;
 
-// As an agent makes it: it has a text for each, and an intention could be about it.
-bool is_sound(const model::Flow& flow) {
-  const bool named = model::name_fault(flow.destination).empty() && model::is_valid_caller(flow.source);
-  return named && flow.method.size() <= kMethodBytesMax && flow.path.size() <= kPathBytesMax;
-}
+Error not_flow_leader() { return error(Code::Unavailable, "this server is not the leader"); }
 
 }  // namespace
 
-FlowService::FlowService(ServiceParts parts) : parts_(std::move(parts)) {
+FlowService::FlowService(ServiceParts parts, std::string folder)
+    : parts_(std::move(parts)),
+      copies_(parts_, std::move(folder)),
+      save_timer_(parts_.loop, [this] { save(); }) {
+  work_.emplace(
+      parts_.loop.ref(), thread_,
+      net::WorkQueueOptions{.what = "flow reports and queries", .capacity = kFlowQueuedRowsMax, .window = 4});
   if (parts_.metrics != nullptr)
-    left_out_ = parts_.metrics->counter({"meshd_server_flows_left_out_total", "Flow records from agents that this leader dropped because its table was full."});
+    left_out_ = parts_.metrics->counter(
+        {"meshd_server_flows_left_out_total",
+         "Flow records from agents that this leader dropped because its table was full."});
 }
 
-// What an agent says takes the place of what it has said, so that a call may be made again.
+FlowService::~FlowService() {
+  work_.reset();
+  if (ledger_ == nullptr || !is_open_ || changes_ == saved_changes_) return;
+  const WallTime saved_at = next_saved_at();
+  copies_.put(ledger_->save(saved_at), saved_at);
+}
+
+// A report replaces the host's earlier rows, so it may be repeated.
 void FlowService::serve(RpcService& rpc) {
   rpc.add<model::FlowReport>(
-      {model::kFlowReportPath, Wish::ReportTraffic, retry_safe, rpc.leader(), kFlowsMax},
-      this, &FlowService::take);
-  rpc.add<model::FlowsRequest>({model::kFlowsPath, Wish::ReadCatalog, retry_safe, rpc.leader(), kFlowsMax},
-                               this, &FlowService::read);
+      {model::kFlowReportPath, Wish::ReportTraffic, retry_safe, rpc.leader(), kFlowReportLimits}, this,
+      &FlowService::report);
+  rpc.add<model::FlowsRequest>({model::kFlowsPath, Wish::ReadCatalog, retry_safe, rpc.leader()}, this,
+                               &FlowService::read);
+  copies_.serve(rpc);
+}
+
+FlowContext FlowService::context() const {
+  return {parts_.state().catalog(), parts_.state().members(), parts_.clock.now(), parts_.loop.now()};
 }
 
 void FlowService::on_role() {
-  const std::uint64_t term = parts_.host.is_leader() ? parts_.host.core().term().value() : 0;
-  if (std::exchange(term_, term) == term) return;
-  agents_.clear();
-  flows_.clear();
-  rows_ = remote_rows_ = 0;
+  const std::pair<std::uint64_t, raft::ServerId> leadership(parts_.host.core().term().value(),
+                                                            parts_.host.core().leader());
+  const bool leads = parts_.host.is_leader();
+  if (std::exchange(leadership_, leadership) == leadership && leads == leads_) return;
+  const bool led = std::exchange(leads_, leads);
+  if (led) save();
+  if (!leads) {
+    if (led && !is_open_) ledger_.reset();
+    return copies_.follow();
+  }
+  ledger_ = std::make_shared<FlowLedger>();
+  is_open_ = false;
+  copies_.collect([this](FlowCopies::File file) { open(std::move(file)); });
 }
 
-Result<model::FlowReportResponse> FlowService::take(const Request<model::FlowReport>& request) {
+void FlowService::open(FlowCopies::File file) {
+  work_->run(
+      [ledger = ledger_, content = std::move(file), now = context()] { return ledger->open(*content, now); },
+      [this, ledger = std::weak_ptr(ledger_)](const Status& opened) {
+        if (!opened.ok())
+          LOG_WARN("cannot read the flow record; starting a new one", {"why", opened.error()});
+        if (ledger_ == nullptr || ledger.lock() != ledger_) return;
+        is_open_ = true;
+        if (changes_ != saved_changes_) schedule_save(save_delay_);
+      });
+}
+
+void FlowService::report(Request<model::FlowReport>& request, net::RpcReply reply) {
+  on_role();
+  if (!leads_) return reply.finish(not_flow_leader());
+  model::FlowReport& body = request.message;
+  if (const std::size_t rows = std::max(body.flows.size(), body.direct.size());
+      rows > model::kFlowsOfAgentMax)
+    return reply.finish(
+        error(Code::Invalid, "too many flows in one report ({}, limit {})", rows, model::kFlowsOfAgentMax));
+  if (body.ports.size() > kReportedPortsMax) body.ports.resize(kReportedPortsMax);
   const Caller& caller = request.caller;
-  const model::FlowReport& report = request.message;
-  if (report.flows.size() > model::kFlowsOfAgentMax) return error(Code::Invalid, "too many flows in one report ({}, limit {})", report.flows.size(), model::kFlowsOfAgentMax);
-  model::FlowReportResponse response;
-  response.wants_all = !report.whole && !agents_.contains(caller.node_id);
-  if (response.wants_all) return response;
-  Agent& agent = agents_.try_emplace(caller.node_id, Agent{static_cast<Node>(agents_.size())}).first->second;
-  const WallTime now = wall_now();
-  if (report.whole) forget(agent, WallTime::max());
-  expire(now);
-  const bool any = caller.member == nullptr || caller.kind != net::RpcPeer::Kind::Agent;
-  for (const model::Flow& flow : report.flows)
-    if (is_sound(flow) && (any || model::service_allowed(caller.member->services, flow.destination))) put(agent, flow, now);
-  return response;
+  const std::string node_id = caller.node_id.empty() ? parts_.node_id : caller.node_id;
+  auto ticket =
+      work_->reserve(node_id, kFlowRequestCost + body.flows.size() + body.direct.size() + body.ports.size());
+  if (!ticket.ok()) return reply.finish(ticket.error());
+  auto job = [ledger = ledger_, node_id, restricted = caller.kind == net::RpcPeer::Kind::Agent,
+              rows = std::move(body), now = context()]() mutable {
+    return ledger->report(node_id, restricted, std::move(rows), now);
+  };
+  work_->submit(std::move(*ticket), std::move(job),
+                [this, done = std::move(reply)](const FlowLedger::Accepted& accepted) mutable {
+                  done.finish(encode(accepted.response));
+                  left_out_.add(accepted.dropped);
+                  if (!leads_ || accepted.response.wants_all) return;
+                  ++changes_;
+                  changed_at_ = parts_.clock.now();
+                  schedule_save(accepted.has_new_rows ? save_delay_ : std::max(save_delay_, kFlowSaveEvery));
+                });
 }
 
-void FlowService::put(Agent& agent, const model::Flow& flow, WallTime now) {
-  const Seen seen{flow.protocol, std::min(flow.first_seen, now), std::min(flow.last_seen, now), flow.count, flow.refused, flow.audited, flow.granted};
-  auto at = flows_.find(key_of(flow));
-  if (at != flows_.end())
-    if (const auto known = at->second.find(agent.node); known != at->second.end()) {
-      known->second = seen;
-      return;
-    }
-  if (rows_ >= kReportsKeptMax || agent.rows.size() >= model::kFlowsOfAgentMax) return left_out_.add();
-  if (model::is_peer_key(flow.source)) {
-    if (remote_rows_ >= kReportsKeptMax / 2) return left_out_.add();
-    ++remote_rows_;
+void FlowService::read(Request<model::FlowsRequest>& request, net::RpcReply reply) {
+  on_role();
+  if (!leads_) return reply.finish(not_flow_leader());
+  auto ticket = work_->reserve(request.caller.node_id, kFlowReadCost);
+  if (!ticket.ok()) return reply.finish(ticket.error());
+  auto job = [ledger = ledger_, query = std::move(request.message), now = context()] {
+    return encode(ledger->read(query, now));
+  };
+  work_->submit(std::move(*ticket), std::move(job),
+                [done = std::move(reply)](Bytes response) mutable { done.finish(std::move(response)); });
+}
+
+void FlowService::schedule_save(Duration delay) {
+  save_timer_.start_at(std::min(save_timer_.deadline(), parts_.loop.now() + delay));
+}
+
+// A leader that was cut off must not date its copy after those of its successor.
+WallTime FlowService::next_saved_at() const {
+  return std::max(changed_at_, copies_.saved_at() + Duration(1));
+}
+
+void FlowService::save() {
+  save_timer_.stop();
+  if (ledger_ == nullptr || !is_open_) return;
+  if (changes_ == saved_changes_) {
+    if (!leads_) ledger_.reset();
+    return;
   }
-  if (at == flows_.end()) at = flows_.try_emplace(key_of(flow)).first;
-  at->second.emplace(agent.node, seen);
-  agent.rows.push_back(at);
-  ++rows_;
-}
-
-void FlowService::forget(Agent& agent, WallTime before) {
-  rows_ -= std::erase_if(agent.rows, [&](Flows::iterator row) {
-    const auto seen = row->second.find(agent.node);
-    if (seen->second.last >= before) return false;
-    row->second.erase(seen);
-    if (model::is_peer_key(row->first.source)) --remote_rows_;
-    if (row->second.empty()) flows_.erase(row);
-    return true;
-  });
-}
-
-void FlowService::expire(WallTime now) {
-  if (now < next_expiry_) return;
-  next_expiry_ = now + kFlowsExpiredEvery;
-  for (auto& [id, agent] : agents_) forget(agent, now - model::kFlowKept);
-}
-
-model::Flow FlowService::sum_of(const model::FlowKey& key, const std::map<Node, Seen>& nodes) {
-  model::Flow sum;
-  sum.destination = key.destination;
-  sum.source = key.source;
-  sum.method = key.method;
-  sum.path = key.path;
-  sum.first_seen = WallTime::max();
-  for (const auto& [node, seen] : nodes) {
-    sum.protocol = seen.protocol;
-    sum.first_seen = std::min(sum.first_seen, seen.first);
-    sum.last_seen = std::max(sum.last_seen, seen.last);
-    sum.count += seen.count;
-    sum.refused += seen.refused;
-    sum.audited += seen.audited;
-    sum.granted += seen.granted;
-  }
-  return sum;
-}
-
-Result<model::FlowsResponse> FlowService::read(const Request<model::FlowsRequest>& request) {
-  const model::FlowsRequest& asked = request.message;
-  const WallTime since = asked.since == Duration{} ? WallTime{} : wall_now() - asked.since;
-  model::FlowsResponse response;
-  std::size_t remote = 0;
-  for (const auto& [key, nodes] : flows_) {
-    if (!asked.service.empty() && !model::same_name(asked.service, key.source) && !model::same_name(asked.service, key.destination)) continue;
-    if (std::none_of(nodes.begin(), nodes.end(), [&](const auto& each) { return each.second.last >= since; })) continue;
-    const bool over_share = model::is_peer_key(key.source) && ++remote > model::kFlowsToldMax / 2;
-    if (!over_share && response.flows.size() < model::kFlowsToldMax) response.flows.push_back(sum_of(key, nodes));
-    else ++response.left_out;
-  }
-  return response;
+  const WallTime saved_at = next_saved_at();
+  work_->run([ledger = ledger_, saved_at] { return ledger->save(saved_at); },
+             [this, saved_at, changes = changes_](Bytes file) {
+               save_delay_ = kFlowSaveDelay + seconds(file.size() / kFlowSavedBytesPerSecond);
+               saved_changes_ = changes;
+               copies_.put(std::move(file), saved_at);
+               if (!leads_ && changes_ == saved_changes_) ledger_.reset();
+             });
 }
 
 }  // namespace mesh::server

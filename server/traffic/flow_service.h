@@ -1,60 +1,59 @@
-// FlowService: who calls whom in the whole mesh, at the leader: agents tell it what they have seen (agent/reports/flow_history.h), anybody may
-// ask. In memory alone: who leads next knows nothing, and has every agent tell all; that takes a minute.
+// Records who calls whom in the mesh. The agents report to the leader (agent/reports/flow_history.h), which
+// merges their rows and saves the record. Every server stores a copy.
 //
-// Thread: the raft loop. Everything that it is given outlives it.
-// Limits: kReportsKeptMax rows of agents, kFlowsOfAgentMax of one; more are left out, and counted. What nobody saw for kFlowKept goes
-// within kFlowsExpiredEvery.
+// Thread: the raft loop. The ledger is on a dedicated thread.
 #pragma once
 
-#include <cstdint>
-#include <map>
+#include <memory>
+#include <optional>
 #include <string>
-#include <vector>
 
 #include "base/telemetry/metrics.h"
-#include "model/telemetry/flow.h"
+#include "net/loop/timer.h"
+#include "net/loop/work_queue.h"
 #include "server/rpc/service_parts.h"
+#include "server/traffic/flow_copies.h"
+#include "server/traffic/flow_ledger.h"
 
 namespace mesh::server {
 
-inline constexpr std::size_t kReportsKeptMax = 200'000;  // 30 to 80 MB
-inline constexpr Duration kFlowsExpiredEvery = hours(1);
+inline constexpr std::size_t kFlowQueuedRowsMax = 262'144;  // of the reports that wait for the ledger
+inline constexpr Duration kFlowSaveDelay = seconds(2);      // after a new row; longer for a large record
+inline constexpr Duration kFlowSaveEvery = minutes(1);      // if only counts and times have changed
 
 class FlowService final : public Service {
  public:
-  explicit FlowService(ServiceParts parts);
+  FlowService(ServiceParts parts, std::string folder);
+  ~FlowService() override;
+  FlowService(const FlowService&) = delete;
+  FlowService& operator=(const FlowService&) = delete;
 
   void serve(RpcService& rpc) override;
   void on_role() override;
 
  private:
-  struct Seen {
-    model::Protocol protocol = model::Protocol::Tcp;
-    WallTime first{}, last{};
-    std::uint64_t count = 0, refused = 0, audited = 0, granted = 0;
-  };
-  using Node = std::uint32_t;
-  [[nodiscard]] Result<model::FlowReportResponse> take(const Request<model::FlowReport>& request);
-  [[nodiscard]] Result<model::FlowsResponse> read(const Request<model::FlowsRequest>& request);
-  using Flows = std::map<model::FlowKey, std::map<Node, Seen>>;
-  struct Agent {
-    Node node = 0;
-    std::vector<Flows::iterator> rows{};
-  };
-  void put(Agent& agent, const model::Flow& flow, WallTime now);
-  // What the agent has not seen since.
-  void forget(Agent& agent, WallTime before);
-  void expire(WallTime now);
-  [[nodiscard]] static model::Flow sum_of(const model::FlowKey& key, const std::map<Node, Seen>& nodes);
+  void report(Request<model::FlowReport>& request, net::RpcReply reply);
+  void read(Request<model::FlowsRequest>& request, net::RpcReply reply);
+  void open(FlowCopies::File file);
+  void schedule_save(Duration delay);
+  void save();
+  [[nodiscard]] WallTime next_saved_at() const;
+  [[nodiscard]] FlowContext context() const;
 
   ServiceParts parts_;
-  std::uint64_t term_ = 0;  // in which this server leads; 0: it does not
-  std::map<std::string, Agent> agents_;  // by node id: those that have told all
-  Flows flows_;
-  WallTime next_expiry_{};
-  std::size_t rows_ = 0;
-  std::size_t remote_rows_ = 0;  // with a caller in a peer; these get half of the table and of a response
+  FlowCopies copies_;
+  std::pair<std::uint64_t, raft::ServerId> leadership_{};  // the term and its leader
+  bool leads_ = false;
+  std::shared_ptr<FlowLedger> ledger_;  // a former leader retains it until it is saved
+  bool is_open_ = false;                // the ledger has the stored record, and may replace it
+  WallTime changed_at_{};
+  std::uint64_t changes_ = 0;
+  std::uint64_t saved_changes_ = 0;
+  Duration save_delay_ = kFlowSaveDelay;
   Counter left_out_;
+  net::Timer save_timer_;
+  net::WorkerPool thread_{"flows", 1};
+  std::optional<net::WorkQueue> work_;
 };
 
 }  // namespace mesh::server

@@ -16,6 +16,7 @@
 #include "model/telemetry/traffic_history.h"
 #include "server/rpc/api_read_service.h"
 #include "server/rpc/lookup_service.h"
+#include "server/traffic/flow_copies.h"
 #include "server/traffic/traffic_store.h"
 #include "tests/test.h"
 #include "tests/unit/server/cluster_rig.h"
@@ -150,7 +151,7 @@ TEST_CASE("built-in methods deny hosts that are not members") {
           kOidcLoginPath,  kFlowReportPath,      kFlowsPath,          kRolloutReportPath, kRolloutPath,
           kSummaryPath,    kTrafficReportPath,   kTrafficHistoryPath, kRelayPath,         kProblemsPath,
           kHostReportPath, kRelayDeliverPath,    kGatewayKeyPath,     kCanaryControlPath, kTrafficPullPath,
-          kJwtSignPath,    kJwtKeysPath,         kAcmeRenewPath,      kProbePermitPath}) {
+          kJwtSignPath,    kJwtKeysPath,         kAcmeRenewPath,      kProbePermitPath,   kFlowPullPath}) {
       CAPTURE(std::string(path));
       const Bytes body = path == kApplyPath ? ClusterRig::put_request("k", "v") : Bytes();
       EXPECT(failed_with(f.rig.call<Answer>(path, body), Code::Denied));

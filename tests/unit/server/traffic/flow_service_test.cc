@@ -1,8 +1,10 @@
 // Who calls whom, as agents tell it and as it is told.
 #include "server/traffic/flow_service.h"
 
+#include <unistd.h>
+
 #include "base/clock.h"
-#include "tests/unit/server/server_rig.h"
+#include "tests/unit/server/cluster_rig.h"
 
 namespace mesh::server::flow_service_test {
 
@@ -13,7 +15,8 @@ model::Flow flow(std::string path, std::uint64_t count, Duration ago = {}) {
   out.protocol = model::Protocol::Http;
   out.method = "GET";
   out.path = std::move(path);
-  out.first_seen = out.last_seen = wall_now() - ago;
+  out.first_seen = wall_now() - hours(24);
+  out.last_seen = wall_now() - ago;
   out.count = count;
   return out;
 }
@@ -54,8 +57,8 @@ TEST_CASE("a leader wants all of an agent first, and takes each row as the agent
   rig.at.act_as({net::RpcPeer::Kind::Local, "server-2"});  // passed on by another server, for its own agent
   EXPECT(rig.report(true, {flow("/a", 10)}).ok());
   EXPECT_EQ(rig.flows(), (std::vector<std::string>{"/a 15", "/b 2"}));
-  EXPECT(rig.report(true, {}).ok());
-  EXPECT_EQ(rig.flows(), (std::vector<std::string>{"/a 5", "/b 2"}));
+  EXPECT(rig.report(true, {}).ok());  // it has lost its file
+  EXPECT_EQ(rig.flows(), (std::vector<std::string>{"/a 15", "/b 2"}));
 }
 
 TEST_CASE("callers in peers get half of a response") {
@@ -71,22 +74,64 @@ TEST_CASE("callers in peers get half of a response") {
   EXPECT_EQ(rows.back(), "/local 1");
 }
 
-TEST_CASE("one agent has so many rows, of names and paths as agents have them; the known ones are always brought up to date") {
+TEST_CASE("rows that no agent could have made are ignored, and a report has a limit") {
   Rig rig;
-  std::vector<model::Flow> all;
-  for (std::size_t n = 0; n < model::kFlowsOfAgentMax; ++n) all.push_back(flow("/" + std::to_string(n), 1));
-  EXPECT(rig.report(true, all).ok());
-  EXPECT(rig.report(false, {flow("/more", 1), flow("/7", 5)}).ok());
-  auto rows = rig.flows();
-  EXPECT_EQ(rows.size(), model::kFlowsOfAgentMax);
-  EXPECT(std::find(rows.begin(), rows.end(), "/7 5") != rows.end());
-
+  EXPECT(rig.report(true, std::vector(model::kFlowsOfAgentMax + 1, flow("/a", 1))).error().code == Code::Invalid);
   model::Flow any = flow("/a", 1), method = any, future = any;
   any.source = "*";
   method.method.assign(33, 'X');
   future.last_seen += hours(24 * 365);
   EXPECT(rig.report(true, {any, method, flow("/" + std::string(300, 'a'), 1), future}).ok());
   EXPECT_EQ(rig.flows(), std::vector<std::string>{"/a 1"});
+}
+
+// The leader responds before it has read the stored record, but then reports a gap.
+template <class Call>
+model::FlowsResponse collected(Call call) {
+  for (const MonoTime until = mono_now() + kPatience; mono_now() < until;) {
+    const Result<model::FlowsResponse> response = call();
+    if (response.ok() && response->coverage->gaps.empty()) return *response;
+  }
+  FAIL("the record still has a gap");
+  return {};
+}
+
+TEST_CASE("a restart retains the flows of a host that never reports again") {
+  const TempDir dir = TempDir::make().value();
+  const std::string data_dir = new_cluster(dir);
+  const auto read = [](ServerRig& at) {
+    return collected([&] { return at.call<model::FlowsResponse>(model::kFlowsPath, model::FlowsRequest{}); });
+  };
+  model::FlowsResponse before;
+  {
+    ServerRig first(data_dir);
+    first.act_as({net::RpcPeer::Kind::Local, "removed"});
+    REQUIRE(first.call<model::FlowReportResponse>(model::kFlowReportPath, model::FlowReport{.whole = true, .flows = {flow("/a", 7)}}).ok());
+    before = read(first);
+    REQUIRE_EQ(before.flows.size(), 1u);
+  }
+  ServerRig second(data_dir);
+  const model::FlowsResponse after = read(second);
+  EXPECT(after.flows == before.flows);
+  EXPECT(after.coverage->since == before.coverage->since);
+}
+
+TEST_CASE("a new leader has the record of one that crashed") {
+  ClusterRig rig;
+  rig.grow();
+  const std::uint64_t first = rig.leader();
+  model::FlowReport report{.whole = true};
+  for (std::size_t n = 0; n < 4'000; ++n) report.flows.push_back(flow(fmt::format("/{:x>200}", n), 1));  // several chunks
+  REQUIRE(rig.call<model::FlowReportResponse>(first, model::kFlowReportPath, encode(report)).ok());
+  const std::string copy = rig.data_dir(rig.follower()) + "/traffic/flows";
+  net::Timer wake(rig.loop, [&wake] { wake.start_after(milliseconds(20)); });
+  wake.start_after({});
+  REQUIRE(rig.wait([&] { return access(copy.c_str(), F_OK) == 0; }));
+  rig.crash(first);
+  const std::uint64_t second = rig.leader();
+  const auto response = collected([&] { return rig.call<model::FlowsResponse>(second, model::kFlowsPath, encode(model::FlowsRequest{})); });
+  EXPECT_EQ(response.flows.size(), report.flows.size());
+  EXPECT(rig.call<FlowPullResponse>(second, kFlowPullPath, encode(FlowPull{})).error().code == Code::Denied);
 }
 
 TEST_CASE("a host that has not joined neither tells nor hears who calls whom") {

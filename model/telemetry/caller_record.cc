@@ -1,0 +1,12 @@
+#include "model/telemetry/caller_record.h"
+
+namespace mesh::model {
+
+MESH_ENUM_TABLE(PortReach, MESH_PORT_REACH_VALUES)
+MESH_MESSAGE_TABLE(DirectFlow, MESH_DIRECT_FLOW_FIELDS)
+MESH_MESSAGE_TABLE(HostPorts, MESH_HOST_PORTS_FIELDS)
+MESH_MESSAGE_TABLE(WatchedAddress, MESH_WATCHED_ADDRESS_FIELDS)
+MESH_MESSAGE_TABLE(RecordGap, MESH_RECORD_GAP_FIELDS)
+MESH_MESSAGE_TABLE(RecordCoverage, MESH_RECORD_COVERAGE_FIELDS)
+
+}  // namespace mesh::model
