@@ -205,6 +205,9 @@
   ACT(Named, Get, "/v1/mesh/drain", mesh_drain_status, "service node")                                                 \
   ACT(Named, Post, "/v1/mesh/drain", mesh_drain, "service node reason force")                                          \
   ACT(Named, Post, "/v1/mesh/undrain", mesh_undrain, "service node force")                                             \
+  ACT(Named, Get, "/v1/mesh/protect", mesh_protect, "service step public except since force")                          \
+  ACT(Named, Post, "/v1/mesh/protect/verify", mesh_protect_verify, "service node")                                     \
+  ACT(Rows, Get, "/v1/mesh/protection", mesh_protection, "")                                                           \
   ACT(Rows, Get, "/v1/mesh/summary", mesh_summary, "only")                                                             \
   ACT(Rows, Get, "/v1/mesh/problems", mesh_problems, "service hash wait")                                              \
   ACT(Rows, Get, "/v1/mesh/silences", silences_list, "")                                                               \
@@ -216,7 +219,7 @@
   ACT(Named, Get, "/v1/mesh/api-usage", mesh_api_usage, "since api provider")                                          \
   ACT(Rows, Get, "/v1/mesh/traffic/history", mesh_traffic_history, "since from to by service source destination")      \
   ACT(Named, Post, "/v1/mesh/preview", mesh_preview, "since")                                                          \
-  ACT(OperatorRead, Get, "/v1/mesh/suggest", mesh_suggest, "service since")                                            \
+  ACT(OperatorRead, Get, "/v1/mesh/suggest", mesh_suggest, "service since pairs")                                      \
   READ(Policy, Rows, Get, "/v1/mesh/config", mesh_config_list, "")                                                     \
   READ(Policy, Named, Get, "/v1/mesh/config/:kind/:name", mesh_config_yaml, "")                                        \
   ACT(Named, Get, "/v1/mesh/canaries/:service", canary_get, "")                                                        \
@@ -240,6 +243,7 @@
   ACT(Named, Get, "/v1/mesh/explain/route", mesh_explain_route, "source destination method path header")               \
   ACT(AgentSecrets, Post, "/v1/mesh/probe", mesh_probe, "source destination method path header node")                  \
   ACT(AgentRead, Get, "/v1/mesh/whoami", mesh_whoami, "uid cgroup")                                                    \
+  ACT(AclWrite, Put, "/v1/mesh/allowed-services/:node", mesh_allowed_services_put, "")                                 \
   ACT(AclWrite, Post, "/v1/mesh/join-tokens", mesh_join_token_create, "")                                              \
   ACT(AclWrite, Get, "/v1/mesh/join-tokens", mesh_join_token_list, "")                                                 \
   ACT(AclWrite, Delete, "/v1/mesh/join-tokens/:id", mesh_join_token_delete, "")                                        \

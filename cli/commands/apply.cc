@@ -88,6 +88,8 @@ class Applying {
       if (run_.has("exit-code")) MESH_TRY_STATUS(in_datacenter(ignore_masked_values(plans[i])));
       MESH_TRY_STATUS(in_datacenter(write(std::move(plans[i]))));
     }
+    if (tested_ && run_.has("dc")) print_warnings({"with --dc, the changes are not tested on the recorded flows"});
+    if (tested_ && seen_ && seen_->ok()) show_record_notes(run_, describe_record(**seen_, *tested_));
     return permitted;
   }
 
@@ -256,14 +258,23 @@ class Applying {
 
   static std::vector<std::string> unpredictable(const Error& why) { return {fmt::format("cannot predict the effects: {}", why.message)}; }
 
+  void note_tested(const model::Intention& one) {
+    if (!tested_) tested_.emplace();
+    tested_->insert(one.destination);
+  }
+  void note_tested(const model::ConfigEntry& entry) {
+    if (!tested_ && has_trait(entry.kind, model::kPerService)) tested_.emplace();
+  }
+
   // Who may not read calls or instances still sees what would change.
   template <class Subject, class All>
   [[nodiscard]] std::vector<std::string> effects(const model::PolicyChange& change, const Subject& subject, const All& all) {
     if (!is_preview() || change.kind == model::PolicyChange::Kind::Same) return {};
+    note_tested(subject);
     if (run_.has("dc")) return {};  // flows are not shared between datacenters
     if (!seen_) seen_ = read_flows(run_, {});
     if (!seen_->ok()) return unpredictable(seen_->error());
-    const auto lines = effects_of(client_, subject, all, (*seen_)->flows);
+    const auto lines = effects_of(client_, subject, all, **seen_);
     if (!lines.ok()) return unpredictable(lines.error());
     return *lines;
   }
@@ -295,6 +306,7 @@ class Applying {
   std::set<std::string> masked_;  // objects of the current datacenter whose credentials were not compared
   bool tests_permissions_ = true;
   std::optional<Result<model::FlowsResponse>> seen_;
+  std::optional<model::Destinations> tested_;  // of the previewed intentions; absent if no change concerns callers
 };
 
 Result<std::vector<std::string>> datacenters_to_apply(const Invocation& run) {

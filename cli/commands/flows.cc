@@ -1,11 +1,14 @@
 // Who has called whom in the mesh: as rows, and as a graph.
+#include <algorithm>
 #include <map>
 
 #include "base/schema/message_json.h"
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
+#include "cli/commands/effects.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "model/acl/visible_traffic.h"
 #include "model/service/udp_ports.h"
 #include "model/telemetry/flow.h"
 #include "model/telemetry/traffic_history.h"
@@ -42,6 +45,32 @@ Result<model::FlowsResponse> fetch_flows(Invocation& run, std::string_view servi
   return read_response<model::FlowsResponse>(json);
 }
 
+model::RecordNotes notes_for_service(const Invocation& run, const model::FlowsResponse& record) {
+  const std::string service = run.flag("service");
+  return describe_record(record, {service.empty() ? std::string(model::kAnyService) : service});
+}
+
+std::string direct_table(const std::vector<model::DirectFlow>& direct) {
+  if (direct.empty()) return {};
+  Table table({"SOURCE", "DESTINATION", "FROM", "COUNT", "REFUSED", "OPEN", "CAPTURED", "FIRST", "LAST"});
+  for (const model::DirectFlow& flow : direct)
+    table.add({flow.source.empty() ? "(unknown)" : flow.source, flow.destination, origin_of(flow), std::to_string(flow.count), or_dash(flow.refused),
+               or_dash(flow.open), flow.captured ? "yes" : "-", time_of(flow.first_seen), time_of(flow.last_seen)});
+  return "\nDirect connections, which bypass the mesh:\n" + table.text();
+}
+
+// The JSON of the calls through the mesh is a list, which has no room for the rest of the record.
+Status direct_flows(Invocation& run, const model::FlowsResponse& record) {
+  JsonList list;
+  for (const model::DirectFlow& flow : record.direct) {
+    MESH_TRY(json, parse_json(to_json(flow)));
+    list.push_back(std::move(json));
+  }
+  run.show(JsonValue(std::move(list)), record.direct.empty() ? "No direct connections are recorded.\n" : direct_table(record.direct).substr(1));
+  show_record_notes(run, notes_for_service(run, record));
+  return {};
+}
+
 // A recorded flow has no UDP protocol, because released agents reject unknown values. The service's ports tell.
 std::string opaque_protocol_of(Invocation& run, const std::string& service) {
   const auto instances = run.get_json("/v1/catalog/service/" + url_escape(service) + "?stale");
@@ -57,6 +86,7 @@ std::string opaque_protocol_of(Invocation& run, const std::string& service) {
 
 Status flows(Invocation& run) {
   MESH_TRY(answer, fetch_flows(run, run.flag("service")));
+  if (run.has("direct")) return direct_flows(run, answer);
   const auto& seen = answer.flows;
   std::map<std::string, std::string> opaque;  // by destination
   const auto protocol_text = [&](const model::Flow& flow) {
@@ -71,7 +101,8 @@ Status flows(Invocation& run) {
                time_of(flow.first_seen), time_of(flow.last_seen)});
   std::string text = table.text();
   if (answer.left_out != 0) text += fmt::format("{} more rows; filter with --service NAME\n", answer.left_out);
-  run.show(flows_json(seen), text);
+  run.show(flows_json(seen), text + direct_table(answer.direct));
+  show_record_notes(run, notes_for_service(run, answer));
   return {};
 }
 
@@ -114,6 +145,7 @@ Status graph(Invocation& run) {
   MESH_TRY(seen, fetch_flows(run, run.flag("service")));
   const std::vector<model::Flow> pairs = model::pairs_of(seen.flows);
   run.show(flows_json(pairs), run.flag("format") == "dot" ? dot_of(pairs) : text_of(pairs));
+  print_warnings(notes_for_service(run, seen).gaps);
   return {};
 }
 
@@ -123,15 +155,16 @@ Flag since_flag() { return {.name = "since", .value = "TIME", .help = "only traf
 
 Result<model::FlowsResponse> read_flows(Invocation& run, std::string_view service, bool* hidden) {
   MESH_TRY(seen, fetch_flows(run, service, service.empty() ? hidden : nullptr));
-  for (const model::Flow& flow : seen.flows)
-    if (hidden != nullptr && flow.source == model::kHiddenEndpoint) *hidden = true;
-  // No rule can be tested against a hidden name, or written for one.
-  std::erase_if(seen.flows, [](const model::Flow& flow) { return flow.source == model::kHiddenEndpoint || flow.destination == model::kHiddenEndpoint; });
+  const auto has_hidden_source = [](const auto& flow) { return flow.source == model::kHiddenEndpoint; };
+  if (hidden != nullptr && (std::ranges::any_of(seen.flows, has_hidden_source) || std::ranges::any_of(seen.direct, has_hidden_source))) *hidden = true;
+  model::drop_hidden_rows(seen);
   return seen;
 }
 
 std::vector<Command> flow_commands() {
   const std::vector<Flag> flags = {since_flag(), {.name = "service", .value = "NAME", .help = "only traffic from or to this service"}};
+  std::vector<Flag> list_flags = flags;
+  list_flags.push_back({.name = "direct", .help = "only the connections that bypass the mesh; --json omits them otherwise"});
   std::vector<Flag> graph_flags = flags;
   graph_flags.push_back({.name = "format", .value = "FORMAT", .help = "output format: text by default, or dot for Graphviz", .choices = {"text", "dot"}});
   return {{.path = "flows",
@@ -140,9 +173,11 @@ std::vector<Command> flow_commands() {
                       "segment and * for any suffix. COUNT covers the period from FIRST to LAST.\n"
                       "REFUSED counts policy denials. AUDITED and GRANTED count calls that only an\n"
                       "audit intention or a temporary grant allowed.\n\n"
-                      "New callers and paths appear within seconds. Counts can lag by a minute, as can\n"
-                      "the entire list after a leader change.",
-           .flags = flags,
+                      "A second table lists the direct connections to observed and protected services.\n"
+                      "CAPTURED means that the unit's new connections go through the mesh.\n\n"
+                      "New callers and paths appear within seconds. Counts can lag by a minute. The last\n"
+                      "lines give the period that the record covers, and anything that it may lack.",
+           .flags = list_flags,
            .examples = {{"meshctl flows --service db --since 7d", "list the clients and upstreams of db in the last week"}},
            .run = flows},
           {.path = "graph",

@@ -1,6 +1,4 @@
 // meshctl intentions default: show or set the action for traffic that no intention matches.
-#include "base/schema/message_json.h"
-#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
@@ -12,8 +10,10 @@ namespace {
 
 struct DefaultPreview {
   std::string text;
-  JsonList flows;         // the recorded flows that the change affects
-  bool complete = false;  // there are recorded flows, and all of them were checked
+  model::RecordNotes notes;
+  JsonList flows;         // the recorded flows and direct callers that the change affects
+  bool complete = false;  // there are recorded flows, all of them were checked, and the record has no gap
+  bool needs_yes = true;  // even a script must confirm
 };
 
 Result<DefaultPreview> preview_default(Invocation& run, Client& client, model::IntentionAction action) {
@@ -21,31 +21,44 @@ Result<DefaultPreview> preview_default(Invocation& run, Client& client, model::I
   bool hidden = false;
   const auto recorded = read_flows(run, {}, &hidden);
   if (!recorded.ok() && recorded.error().code == Code::Invalid) return recorded.error();
-  if (!recorded.ok() || (recorded->flows.empty() && !hidden)) {
-    preview.text = fmt::format("No preview: {}.\n",
-                               recorded.ok() ? "no traffic has been recorded yet" : recorded.error().message);
+  if (!recorded.ok()) {
+    preview.text = fmt::format("No preview: {}.\n", recorded.error().message);
+    return preview;
+  }
+  preview.notes = describe_record(*recorded, {std::string(model::kAnyService)});
+  if (recorded->flows.empty() && recorded->direct.empty() && !hidden) {
+    preview.text = "No preview: no traffic has been recorded yet.\n";
     return preview;
   }
   MESH_TRY(intentions, present_intentions(client));
   MESH_TRY(sites, present_sites(client, intentions, recorded->flows));
-  Table table({"RESULT", "SOURCE", "DESTINATION", "METHOD", "PATH", "COUNT", "LAST"});
-  for (const auto& [flow, fate] : changed_by_default(std::move(intentions), action, recorded->flows, sites)) {
-    const std::string result(word_for(fate));
-    table.add({result, flow.source, flow.destination, flow.method, flow.path, std::to_string(flow.count),
-               format_time(floor<seconds>(flow.last_seen))});
-    MESH_TRY(json, parse_json(to_json(flow)));
-    preview.flows.emplace_back(JsonMembers{{"Result", JsonValue(result)}, {"Flow", std::move(json)}});
-  }
-  preview.text = fmt::format("{}Default {} affects {} of {} recorded flows.\n",
-                             preview.flows.empty() ? "" : table.text(), enum_text(action),
-                             preview.flows.size(), recorded->flows.size());
-  preview.complete = recorded->left_out == 0 && !hidden;
+  const bool denies = action == model::IntentionAction::Deny;
+  PolicyEffects effects{changed_by_default(intentions, action, recorded->flows, sites), {}};
+  if (denies) effects.direct = denied_by_default(intentions, recorded->direct, sites);
+  MESH_TRY(rows, effects_json(effects));
+  preview.flows = std::move(rows);
+  preview.text = fmt::format(
+      "{}Default {} affects {} of {} recorded flows{}{}.\n", effects_text(effects), enum_text(action),
+      effects.flows.size(), recorded->flows.size(),
+      effects.direct.empty() ? "" : fmt::format(" and {} of the direct callers", effects.direct.size()),
+      preview.notes.qualifier());
+  const bool checked_all = !recorded->flows.empty() && recorded->left_out == 0 && !hidden;
+  preview.complete = checked_all && preview.notes.is_complete();
+  preview.needs_yes = !checked_all || !effects.flows.empty();
   if (hidden) preview.text += "The flows that ACLs hide were not checked.\n";
-  if (recorded->left_out != 0)
-    preview.text += fmt::format("{} more flows were not checked.\n", recorded->left_out);
-  if (action == model::IntentionAction::Deny && !preview.flows.empty())
-    preview.text += "'meshctl intentions suggest' prints intentions that would allow them.\n";
+  if (denies && !preview.flows.empty())
+    preview.text += fmt::format("'meshctl intentions suggest{}' prints intentions that would allow them.\n",
+                                effects.direct.empty() ? "" : " --pairs");
   return preview;
+}
+
+// A script that a release let pass still does, with warnings.
+Status confirm_default(Invocation& run, DefaultPreview& preview, std::string_view word) {
+  const bool is_harmless = preview.complete && preview.flows.empty();
+  if (run.has("yes") || is_harmless || !(preview.needs_yes || can_prompt(run))) return {};
+  const std::string text =
+      std::exchange(preview.text, {}) + record_notes_text(std::exchange(preview.notes, {}));
+  return confirm(run, fmt::format("{}Set the default to {}?", text, word));
 }
 
 Status set_default(Invocation& run) {
@@ -58,19 +71,18 @@ Status set_default(Invocation& run) {
   const bool differs = current != action;
   MESH_TRY(preview, differs ? preview_default(run, *client, action) : DefaultPreview());
   const bool change = differs && !run.has("dry-run");
-  if (change && !run.has("yes") && (!preview.complete || !preview.flows.empty())) {
-    MESH_TRY_STATUS(confirm(run, fmt::format("{}Set the default to {}?", preview.text, word)));
-    preview.text.clear();
-  }
+  if (change) MESH_TRY_STATUS(confirm_default(run, preview, word));
   if (change)
     MESH_TRY_STATUS(client->call(net::HttpMethod::Put, "/v1/mesh/intentions/default",
                                  fmt::format(R"({{"DefaultAction":"{}"}})", word)));
   const std::string result(enum_text(change ? action : current));
+  if (!run.json()) run.print(preview.text);
+  show_record_notes(run, preview.notes);
   run.show(JsonValue(JsonMembers{{"DefaultAction", JsonValue(result)},
                                  {"Changed", JsonValue(change)},
                                  {"PreviewComplete", JsonValue(preview.complete)},
                                  {"Flows", JsonValue(std::move(preview.flows))}}),
-           fmt::format("{}The default is {} {}.\n", preview.text,
+           fmt::format("The default is {} {}.\n",
                        change    ? "now"
                        : differs ? "still"
                                  : "already",
@@ -95,8 +107,9 @@ Command intention_default_command() {
       .summary = "Show or set the action for traffic that no intention matches",
       .details =
           "Lists the recorded flows that the change affects. Prompts for confirmation if\n"
-          "there are any, or if no flows are recorded. Connections that are no longer\n"
-          "allowed are closed. The ACL mode of the API does not change.",
+          "there are any, or if no flows are recorded. On a terminal, it also prompts if the\n"
+          "record is incomplete or a direct caller would be denied. Connections that are no\n"
+          "longer allowed are closed. The ACL mode of the API does not change.",
       .arguments = {{.name = "ACTION",
                      .help = "allow or deny; omit it to show the default",
                      .optional = true}},

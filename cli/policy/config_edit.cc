@@ -12,6 +12,7 @@
 #include "base/os/spawn.h"
 #include "cli/child.h"
 #include "cli/commands/commands.h"
+#include "cli/commands/effects.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/names.h"
@@ -84,6 +85,16 @@ Error edit_conflict(const EditedEntry& entry) {
                entry.name);
 }
 
+void print_preview_record(const EditedEntry& entry, const JsonValue& preview) {
+  if (entry.kind != model::kServiceIntentions) return;
+  const std::string failure = preview.string_at("FlowsError");
+  if (!failure.empty())
+    return print_warnings({"the change was not tested on the recorded flows: " + failure});
+  const auto record = read_response<model::FlowsResponse>(json_without(preview, {"Flows"}));
+  if (record.ok())
+    (void)std::fputs(record_notes_text(describe_record(*record, {entry.name})).c_str(), stderr);
+}
+
 // Returns the writes that the draft needs. Each is conditional on the index that the agent saw.
 Result<JsonList> preview_draft(Invocation& run, const EditedEntry& entry, const std::string& text) {
   JsonMembers request{{"Text", JsonValue(text)}};
@@ -101,6 +112,7 @@ Result<JsonList> preview_draft(Invocation& run, const EditedEntry& entry, const 
   if (!errors.empty()) return Error{Code::Invalid, std::move(errors)};
   for (const JsonValue& warning : preview.at("Warnings").items())
     print_warnings({std::string(warning.string().value_or(""))});
+  print_preview_record(entry, preview);
   JsonList changes;
   for (const JsonValue& change : preview.at("Changes").items()) {
     if (change.string_at("Change") == "same") continue;

@@ -20,6 +20,13 @@ inline constexpr Need kOwnsSomeService =
 // cannot reveal a name.
 [[nodiscard]] std::vector<Flow> visible_flows(const Rights& rights, bool broad, std::string_view service,
                                               std::vector<Flow> flows);
+// The same for all parts of a response. If that hides a caller, the coverage gets a gap. Returns whether
+// anything was hidden.
+bool restrict_record(const Rights& rights, bool broad, std::string_view service, FlowsResponse& record);
+// Adds the gap for callers that ACLs hide, unless the record has it.
+void note_hidden_callers(FlowsResponse& record);
+// Removes the rows with a hidden name, for which no intention can be tested or written.
+void drop_hidden_rows(FlowsResponse& record);
 // False: omit the event.
 [[nodiscard]] bool redact_event(const Rights& rights, bool broad, const TapFilter& filter, Tapped& event);
 

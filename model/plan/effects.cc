@@ -8,6 +8,7 @@
 #include "model/names.h"
 #include "model/peering/exports.h"
 #include "model/plan/intention_file.h"
+#include "model/plan/record_notes.h"
 #include "model/routing/route_chain.h"
 
 namespace mesh::model {
@@ -134,6 +135,52 @@ std::vector<std::string> describe_flows(const std::vector<ChangedFlow>& changed)
   lines.reserve(counts.size());
   for (const auto& [what, count] : counts)
     lines.push_back(fmt::format("{}, {} of the recorded calls", what, count));
+  return lines;
+}
+
+bool is_testable(const DirectFlow& flow) {
+  return !flow.source.empty() && (flow.open != 0 || flow.refused == 0 || flow.count > flow.refused);
+}
+
+std::vector<DeniedCaller> denied_callers(const std::vector<Intention>& all, IntentionAction default_action,
+                                         const std::vector<DirectFlow>& direct, const Catalog& sites) {
+  if (direct.empty()) return {};
+  const IntentionRules rules = compile_intentions(all, default_action, sites);
+  std::vector<DeniedCaller> denied;
+  for (const DirectFlow& flow : direct) {
+    if (!is_testable(flow)) continue;
+    const Decision decision = rules.decide(flow.source, flow.destination);
+    if (!decision.allowed || decision.audited()) denied.push_back({flow, decision.by_request});
+  }
+  return denied;
+}
+
+std::vector<DeniedCaller> denied_by_default(const std::vector<Intention>& all,
+                                            const std::vector<DirectFlow>& direct, const Catalog& sites) {
+  const IntentionRules open = compile_intentions(all, IntentionAction::Allow, sites);
+  const IntentionRules closed = compile_intentions(all, IntentionAction::Deny, sites);
+  std::vector<DeniedCaller> denied;
+  for (const DirectFlow& flow : direct) {
+    if (!is_testable(flow)) continue;
+    const Decision decision = closed.decide(flow.source, flow.destination);
+    // The default also decides the requests that no permission matches.
+    if (!decision.allowed && (decision.by_request || open.decide(flow.source, flow.destination).allowed))
+      denied.push_back({flow, decision.by_request});
+  }
+  return denied;
+}
+
+std::string_view word_for(const DeniedCaller& caller) {
+  return caller.by_request ? "may be denied once it connects through the mesh"
+                           : "would be denied once it connects through the mesh";
+}
+
+std::vector<std::string> describe_callers(const std::vector<DeniedCaller>& denied) {
+  std::vector<std::string> lines;
+  lines.reserve(denied.size());
+  for (const DeniedCaller& caller : denied)
+    lines.push_back(fmt::format("{} -> {} {}; {} connects directly", caller.flow.source,
+                                caller.flow.destination, word_for(caller), origin_of(caller.flow)));
   return lines;
 }
 

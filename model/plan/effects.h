@@ -25,6 +25,26 @@ struct ChangedFlow {
 [[nodiscard]] std::string_view word_for(FlowFate fate);
 // One line per pair and result.
 [[nodiscard]] std::vector<std::string> describe_flows(const std::vector<ChangedFlow>& changed);
+
+// Whether the row is of a caller with an identity, and its connections work today.
+[[nodiscard]] bool is_testable(const DirectFlow& flow);
+struct DeniedCaller {
+  DirectFlow flow;
+  bool by_request = false;  // it depends on the requests, which are not recorded for direct connections
+};
+// The direct callers that `all` would deny if they connected through the mesh. An audit counts as a denial.
+[[nodiscard]] std::vector<DeniedCaller> denied_callers(const std::vector<Intention>& all,
+                                                       IntentionAction default_action,
+                                                       const std::vector<DirectFlow>& direct,
+                                                       const Catalog& sites);
+// Those that only the default action would deny.
+[[nodiscard]] std::vector<DeniedCaller> denied_by_default(const std::vector<Intention>& all,
+                                                          const std::vector<DirectFlow>& direct,
+                                                          const Catalog& sites);
+[[nodiscard]] std::string_view word_for(const DeniedCaller& caller);
+// One line per caller.
+[[nodiscard]] std::vector<std::string> describe_callers(const std::vector<DeniedCaller>& denied);
+
 // The pairs in `file` whose requests would no longer need a token.
 [[nodiscard]] std::vector<std::string> tokens_gone(const std::vector<Intention>& present,
                                                    const std::vector<Intention>& file);

@@ -4,12 +4,14 @@
 #include "model/acl/delegation.h"
 #include "model/acl/permit.h"
 #include "model/acl/viewer.h"
+#include "model/acl/visible_traffic.h"
 #include "model/catalog/discovery_sites.h"
 #include "model/names.h"
 #include "model/plan/effects.h"
 #include "model/plan/intention_file.h"
 #include "model/plan/policy_file.h"
 #include "model/plan/prune.h"
+#include "model/plan/record_notes.h"
 #include "model/plan/route_warnings.h"
 #include "model/policy/intention_check.h"
 #include "model/policy/matching_rules.h"
@@ -28,14 +30,23 @@ MESH_MESSAGE_TABLE(SuggestResponse, MESH_SUGGEST_RESPONSE_FIELDS)
 
 namespace {
 
-std::vector<model::Flow> readable_flows(const PolicyContext& context) {
+// The rows whose caller, destination and intentions the reader may see. Any others leave a gap.
+model::FlowsResponse readable_record(const PolicyContext& context, std::string_view service = {}) {
   if (!context.flows.ok()) return {};
-  std::vector<model::Flow> flows = context.flows->flows;
-  std::erase_if(flows, [&rights = context.reader](const model::Flow& flow) {
-    return !rights.allows(model::to_read_endpoint(flow.source)) ||
-           !rights.allows(model::intentions_to(flow.destination, model::AclAccess::Read));
-  });
-  return flows;
+  model::FlowsResponse record = *context.flows;
+  model::restrict_record(context.reader, true, service, record);
+  model::drop_hidden_rows(record);
+  const auto is_other = [service](const auto& row) {
+    return !service.empty() && !model::same_name(row.destination, service);
+  };
+  const auto hides_intentions = [&context](const auto& row) {
+    return !context.reader.allows(model::intentions_to(row.destination, model::AclAccess::Read));
+  };
+  std::erase_if(record.flows, is_other);
+  std::erase_if(record.direct, is_other);
+  if (std::erase_if(record.flows, hides_intentions) + std::erase_if(record.direct, hides_intentions) != 0)
+    model::note_hidden_callers(record);
+  return record;
 }
 
 std::vector<model::Intention> stored_intentions(const PolicyContext& context) {
@@ -49,12 +60,17 @@ std::string folded_pair(const model::Intention* rule) {
   return rule == nullptr ? "" : model::fold_name(pair_name(*rule));
 }
 
+struct RuleEffects {
+  std::vector<model::ChangedFlow> flows;
+  std::vector<model::DeniedCaller> direct;
+};
+
 class PolicyPreview {
  public:
   PolicyPreview(const PreviewRequest& request, PolicyContext context)
       : request_(request),
         context_(std::move(context)),
-        flows_(readable_flows(context_)),
+        record_(readable_record(context_)),
         stored_(stored_intentions(context_)) {}
 
   Result<PreviewResponse> run() {
@@ -96,13 +112,24 @@ class PolicyPreview {
     std::stable_partition(
         response_.changes.begin(), response_.changes.end(),
         [](const PreviewChange& change) { return change.kind == enum_text(model::ConfigKind::JwtProvider); });
-    response_.flows_tested = flows_.size();
+    add_coverage();
+    return {};
+  }
+
+  void add_coverage() {
     if (!context_.flows.ok()) {
       response_.flows_error = context_.flows.error().message;
-    } else if (context_.flows->left_out != 0 || flows_.size() != context_.flows->flows.size()) {
-      response_.warnings.emplace_back("some flows were not tested, because of ACLs or the response limit");
+      return;
     }
-    return {};
+    response_.flows_tested = record_.flows.size();
+    response_.coverage = model::coverage_of(record_);
+    if (!response_.coverage->gaps.empty())
+      response_.warnings.emplace_back(
+          "the record of callers is incomplete, so the change may affect more of them");
+    std::erase_if(response_.coverage->uncounted,
+                  [this](const std::string& service) { return !model::includes(destinations_, service); });
+    for (const model::DirectFlow& flow : record_.direct)
+      if (model::includes(destinations_, flow.destination)) response_.direct.push_back(flow);
   }
 
   Status validate(const model::PolicyFile& file) {
@@ -127,6 +154,7 @@ class PolicyPreview {
         MESH_TRY_STATUS(model::check_rule(rule));
         if (!affected_.try_emplace(folded_pair(&rule)).second)
           return error(Code::Invalid, "{} is given twice", pair_name(rule));
+        destinations_.insert(rule.destination);
       }
     }
     return check_plain_allows(file, stored_);
@@ -172,15 +200,18 @@ class PolicyPreview {
   void test_flows() {
     const model::IntentionAction fallback =
         request_.default_action.value_or(context_.catalog.default_action());
-    for (model::ChangedFlow& changed : changed_flows(after_, fallback, flows_, context_.catalog)) {
-      const auto edited_rule = [&](const std::vector<model::Intention>& rules) {
-        return affected_.find(folded_pair(
-            deciding_rule(rules, changed.flow.source, changed.flow.destination, context_.catalog)));
-      };
-      auto rule = edited_rule(after_);
-      if (rule == affected_.end()) rule = edited_rule(stored_);
-      if (rule != affected_.end()) rule->second.push_back(std::move(changed));
-    }
+    const auto effects_on = [this](const auto& flow) -> RuleEffects* {
+      for (const auto* rules : {&after_, &stored_}) {
+        const auto rule = affected_.find(
+            folded_pair(deciding_rule(*rules, flow.source, flow.destination, context_.catalog)));
+        if (rule != affected_.end()) return &rule->second;
+      }
+      return nullptr;
+    };
+    for (model::ChangedFlow& changed : changed_flows(after_, fallback, record_.flows, context_.catalog))
+      if (RuleEffects* effects = effects_on(changed.flow)) effects->flows.push_back(std::move(changed));
+    for (model::DeniedCaller& denied : denied_callers(after_, fallback, record_.direct, context_.catalog))
+      if (RuleEffects* effects = effects_on(denied.flow)) effects->direct.push_back(std::move(denied));
   }
 
   void add_intention(const model::Intention& rule, std::string_view change, std::vector<std::string> lines) {
@@ -219,8 +250,13 @@ class PolicyPreview {
                          .method = "PUT",
                          .path = "/v1/mesh/intentions/default",
                          .body = to_json(wanted)};
-    if (current != wanted)
-      change.effects = add_flows(changed_by_default(after_, *wanted.action, flows_, context_.catalog));
+    if (current != wanted) {
+      RuleEffects effects{changed_by_default(after_, *wanted.action, record_.flows, context_.catalog), {}};
+      if (wanted.action == model::IntentionAction::Deny)
+        effects.direct = denied_by_default(after_, record_.direct, context_.catalog);
+      change.effects = add_flows(effects);
+      destinations_.emplace(model::kAnyService);
+    }
     response_.changes.push_back(std::move(change));
   }
 
@@ -243,7 +279,7 @@ class PolicyPreview {
     std::ranges::move(model::route_warnings(after, changes), std::back_inserter(response_.warnings));
     for (const model::EntryChange& change : changes) {
       const model::ConfigEntry& entry = change.entry;
-      auto effects = entry_effects(entry, after, flows_, lookup);
+      auto effects = entry_effects(entry, after, record_.flows, lookup);
       if (!effects.ok()) effects = std::vector{"cannot predict the effects: " + effects.error().message};
       if (change.kind == model::PolicyChange::Kind::Same) effects->clear();
       response_.changes.push_back({.kind = std::string(enum_text(entry.kind)),
@@ -305,11 +341,15 @@ class PolicyPreview {
   }
 
   // Lists each flow once in the response, and returns a summary of these.
-  std::vector<std::string> add_flows(const std::vector<model::ChangedFlow>& changed) {
-    for (const auto& [flow, fate] : changed)
+  std::vector<std::string> add_flows(const RuleEffects& effects) {
+    for (const auto& [flow, fate] : effects.flows)
       if (listed_.insert(model::key_of(flow)).second)
         response_.flows.push_back({std::string(word_for(fate)), flow});
-    return describe_flows(changed);
+    for (const model::DeniedCaller& denied : effects.direct)
+      if (listed_direct_.insert(encode(denied.flow)).second) response_.direct_denied.push_back(denied.flow);
+    std::vector<std::string> lines = describe_flows(effects.flows);
+    std::ranges::move(describe_callers(effects.direct), std::back_inserter(lines));
+    return lines;
   }
 
   std::string denial(const model::Command& command) {
@@ -320,11 +360,13 @@ class PolicyPreview {
 
   PreviewRequest request_;
   PolicyContext context_;
-  std::vector<model::Flow> flows_;
+  model::FlowsResponse record_;
   std::vector<model::Intention> stored_;
   std::vector<model::Intention> after_;
-  std::map<std::string, std::vector<model::ChangedFlow>> affected_;  // by edited or deleted pair
+  std::map<std::string, RuleEffects> affected_;  // by edited or deleted pair
+  model::Destinations destinations_;
   std::set<model::FlowKey> listed_;
+  std::set<Bytes> listed_direct_;
   std::vector<YamlFinding> findings_;
   PreviewResponse response_;
 };
@@ -338,19 +380,20 @@ Result<PreviewResponse> preview_policy(const PreviewRequest& request, PolicyCont
   return PolicyPreview(request, std::move(context)).run();
 }
 
-Result<SuggestResponse> suggest_intentions(std::string_view service, const PolicyContext& context) {
+Result<SuggestResponse> suggest_intentions(std::string_view service, model::SuggestionScope scope,
+                                           const PolicyContext& context) {
   if (!context.flows.ok()) return context.flows.error();
   if (context.flows->left_out != 0)
     return error(Code::Overloaded, "the recorded flows exceed the response limit; select one service");
-  std::vector<model::Flow> flows = readable_flows(context);
-  const bool filtered = flows.size() != context.flows->flows.size();
-  std::erase_if(flows, [service](const model::Flow& flow) {
-    return !service.empty() && !model::same_name(flow.destination, service);
-  });
-  model::Proposal proposal = propose(flows, stored_intentions(context));
-  if (filtered) proposal.notes.emplace_back("ACLs hide some flows, so these intentions may be incomplete");
-  MESH_TRY(text, suggestion_yaml(proposal.intentions, stored_intentions(context)));
-  return SuggestResponse{std::move(proposal.intentions), std::move(proposal.notes), std::move(text)};
+  model::FlowsResponse record = readable_record(context, service);
+  const std::vector<model::Intention> stored = stored_intentions(context);
+  model::Proposal proposal = model::suggest(record, service, stored, scope);
+  model::RecordCoverage coverage = model::coverage_of(record);
+  if (!coverage.gaps.empty())
+    proposal.notes.emplace_back("the record of callers is incomplete, so these intentions may be too");
+  MESH_TRY(text, suggestion_yaml(proposal.intentions, stored));
+  return SuggestResponse{std::move(proposal.intentions), std::move(proposal.notes), std::move(text),
+                         std::move(coverage), std::move(record.direct)};
 }
 
 }  // namespace mesh::agent

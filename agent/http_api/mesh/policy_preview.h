@@ -2,6 +2,7 @@
 #pragma once
 
 #include "model/acl/rights.h"
+#include "model/plan/suggestion.h"
 #include "model/telemetry/flow.h"
 
 namespace mesh::agent {
@@ -49,13 +50,16 @@ struct PreviewFlow {
   MESH_MESSAGE(PreviewFlow, MESH_PREVIEW_FLOW_FIELDS)
 };
 
-#define MESH_PREVIEW_RESPONSE_FIELDS(F)                             \
-  F(1, ListOf<PreviewError>, errors, "Errors", "")                  \
-  F(2, ListOf<PreviewChange>, changes, "Changes", "in write order") \
-  F(3, ListOf<PreviewFlow>, flows, "Flows", "")                     \
-  F(4, std::uint64_t, flows_tested, "FlowsTested", "")              \
-  F(5, std::string, flows_error, "FlowsError", "")                  \
-  F(6, ListOf<std::string>, warnings, "Warnings", "")
+#define MESH_PREVIEW_RESPONSE_FIELDS(F)                                                                  \
+  F(1, ListOf<PreviewError>, errors, "Errors", "")                                                       \
+  F(2, ListOf<PreviewChange>, changes, "Changes", "in write order")                                      \
+  F(3, ListOf<PreviewFlow>, flows, "Flows", "")                                                          \
+  F(4, std::uint64_t, flows_tested, "FlowsTested", "")                                                   \
+  F(5, std::string, flows_error, "FlowsError", "")                                                       \
+  F(6, ListOf<std::string>, warnings, "Warnings", "")                                                    \
+  F(7, std::optional<model::RecordCoverage>, coverage, "Coverage", "absent with FlowsError", kOmitEmpty) \
+  F(8, ListOf<model::DirectFlow>, direct, "Direct", "to the destinations that the change concerns")      \
+  F(9, ListOf<model::DirectFlow>, direct_denied, "DirectDenied", "those that the change would or may deny")
 struct PreviewResponse {
   MESH_MESSAGE(PreviewResponse, MESH_PREVIEW_RESPONSE_FIELDS)
 };
@@ -63,7 +67,9 @@ struct PreviewResponse {
 #define MESH_SUGGEST_RESPONSE_FIELDS(F)                        \
   F(1, ListOf<model::Intention>, intentions, "Intentions", "") \
   F(2, ListOf<std::string>, notes, "Notes", "")                \
-  F(3, std::string, text, "Text", "")
+  F(3, std::string, text, "Text", "")                          \
+  F(4, model::RecordCoverage, coverage, "Coverage", "")        \
+  F(5, ListOf<model::DirectFlow>, direct, "Direct", "")
 struct SuggestResponse {
   MESH_MESSAGE(SuggestResponse, MESH_SUGGEST_RESPONSE_FIELDS)
 };
@@ -77,8 +83,9 @@ struct PolicyContext {
 
 // Errors: Denied. Validation errors are part of the response.
 [[nodiscard]] Result<PreviewResponse> preview_policy(const PreviewRequest& request, PolicyContext context);
-// For calls to `service`, or to all services if it is empty. Fails unless the flows are complete.
+// For calls to `service`, or to all services if it is empty. Fails if the flows exceed the response limit.
 [[nodiscard]] Result<SuggestResponse> suggest_intentions(std::string_view service,
+                                                         model::SuggestionScope scope,
                                                          const PolicyContext& context);
 
 }  // namespace mesh::agent

@@ -70,8 +70,12 @@ void handlers::mesh_preview(std::unique_ptr<Call> call) {
 
 void handlers::mesh_suggest(std::unique_ptr<Call> call) {
   const std::string service(call->target().query.get("service").value_or(""));
-  run_policy_job(std::move(call), [service](const PolicyContext& context, JsonWriter& out) -> Status {
-    MESH_TRY(response, suggest_intentions(service, context));
+  const std::string_view pairs = call->target().query.get("pairs").value_or("false");
+  if (!pairs.empty() && pairs != "true" && pairs != "false")
+    return call->fail(error(Code::Invalid, "pairs: \"{}\" is neither true nor false", pairs));
+  const auto scope = pairs == "false" ? model::SuggestionScope::Paths : model::SuggestionScope::Pairs;
+  run_policy_job(std::move(call), [service, scope](const PolicyContext& context, JsonWriter& out) -> Status {
+    MESH_TRY(response, suggest_intentions(service, scope, context));
     write_json(out, response);
     return {};
   });

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/text/time_text.h"
 #include "model/acl/visible_traffic.h"
+#include "model/telemetry/flow_verdict.h"
 #include "model/routing/http_match.h"
 #include "model/config/join_source.h"
 #include "model/identity/join_ticket.h"
@@ -45,6 +46,7 @@ ClusterAnswer cluster_of(const AgentView& view, model::StatusResponse status) {
   out.state_hash = std::move(status.state_hash);
   out.kv_bytes = status.kv_bytes;
   out.kv_bytes_max = status.kv_bytes_max;
+  out.allowed_services = std::move(status.allowed_services);
   return out;
 }
 
@@ -152,11 +154,19 @@ void handlers::mesh_flows(std::unique_ptr<Call> call) {
     const model::Rights& rights = done->rights();
     const auto reads_all = [&rights](model::AclResource resource) { return rights.allows({resource, model::AclAccess::Read, {}, model::Need::Of::All}); };
     const bool broad = rights.allows(to_read(model::AclResource::Operator));
-    if (broad && reads_all(model::AclResource::Service) && reads_all(model::AclResource::Node)) return done->reply_message(seen);
-    const std::vector<model::Flow> all = std::exchange(seen.flows, model::visible_flows(rights, broad, service, seen.flows));
-    net::HttpResponse response = done->json([&seen](JsonWriter& out) { write_json(out, seen); });
-    add_filtered_header(response, seen.flows != all, done->target().bearer);
-    done->reply(std::move(response));
+    const bool sees_all = broad && reads_all(model::AclResource::Service) && reads_all(model::AclResource::Node);
+    if (service.empty()) seen.ports.clear();  // a row for every instance in the mesh
+    const bool filtered = !sees_all && model::restrict_record(rights, broad, service, seen);
+    net::HttpResponse headers;
+    add_filtered_header(headers, filtered, done->target().bearer);
+    // Off the loop, because the verdicts compile every intention.
+    ApiJobs::Job job = [record = std::move(seen), catalog = done->view().catalog, reader = rights](JsonWriter& out) mutable -> Status {
+      model::set_current_verdicts(record.flows, catalog, reader, wall_now());
+      write_json(out, record);
+      return {};
+    };
+    ApiJobs& jobs = done->parts().mesh->jobs;
+    jobs.run(std::move(done), std::move(job), std::move(headers));
   };
   ask_servers<model::FlowsResponse>(std::move(call), model::kFlowsPath, encode(*request), kReadTime, respond);
 }
