@@ -117,7 +117,7 @@ Status Agent::start(const std::vector<model::ServiceDefinition>& services, const
 Status Agent::check_allowed(const std::string& service, const model::ServiceProxy& proxy) const {
   if (!proxy.service.empty()) MESH_TRY_STATUS(check_allowed(proxy.service, {}));
   if (options_.services_allowed.empty() || model::service_allowed(options_.services_allowed, service)) return {};
-  return error(Code::Denied, "this node's join token does not allow service '{}' (allowed: {}); join with another token",
+  return error(Code::Denied, "this node's join token does not allow service '{}' (allowed: {}); add it with 'meshctl cluster allowed-services'",
                service, fmt::join(options_.services_allowed, ", "));
 }
 
@@ -150,6 +150,8 @@ void Agent::restore() {
                                                                 .cluster_id = options_.cluster_id,
                                                                 .run_dir = options_.run_dir,
                                                                 .predecessor = options_.predecessor});
+  protections_.open(*disk_, options_.data_dir, options_.cluster_id);
+  local_.set_protections(protections_.protections());
   const WallTime now = wall_now();
   if (const auto stored = store_->load(options_.node.id)) {
     for (const std::string& refused : restore_local(*stored, now, local_))
@@ -164,6 +166,7 @@ void Agent::restore() {
     link_.restore(std::move(cached->catalog), loop_.now() - age);
   }
   link_.set_index_floor(cache_->index_floor());
+  follow_protections();
 }
 
 void Agent::register_service(const AgentControl::ServiceRegistration& registration, AgentControl::Done done) {
@@ -278,15 +281,14 @@ void Agent::leave(AgentControl::Done done) {
   if (options_.cluster_id.empty())
     return done(error(Code::Precondition, "a development agent ('meshd dev') has no mesh to leave; press Ctrl-C to stop it"));
   if (Status allowed = options_.may_leave ? options_.may_leave() : Status(); !allowed.ok()) return done(std::move(allowed));
-  left_ = true;
-  left_at_ = loop_.now();
+  leaving_until_ = loop_.now() + kLeftGrace;
   link_.set_leaving(true);
   servers_.apply(leave_command(), loop_.now() + kLeaveTimeout,
                  [this, done = std::move(done)](Result<model::CommandResult> result) mutable {
                    Status status;
                    if (!result.ok()) status = std::move(result).error();
-                   left_ = status.ok();
-                   link_.set_leaving(left_);
+                   if (!status.ok()) leaving_until_ = {};
+                   link_.set_leaving(status.ok());
                    done(std::move(status));
                  });
 }
@@ -466,8 +468,17 @@ void Agent::catalog_changed() {
   if (cache_ && replica.ready()) cache_->changed(replica.catalog(), wall_now() - (loop_.now() - replica.fresh_at()));
   external_.update(replica.catalog());
   rollout_.update(replica);
+  const bool protections_changed = follow_protections();
   if (follow_withdrawals()) return local_changed();
-  follow_aliases() ? local_state_changed() : refresh();
+  follow_aliases() || protections_changed ? local_state_changed() : refresh();
+}
+
+// True if they have changed.
+bool Agent::follow_protections() {
+  const Replica& replica = link_.replica();
+  if (!replica.ready() || !protections_.follow(replica.catalog(), replica.fresh_at())) return false;
+  local_.set_protections(protections_.protections());
+  return true;
 }
 
 // True if a service has gone.
@@ -504,7 +515,7 @@ void Agent::hear_event(const gossip::UserEvent& event) {
 }
 
 void Agent::ask_status() {
-  servers_.status(loop_.now() + kStatusInterval, [this, asked = mono_now()](Result<model::StatusResponse> response) {
+  servers_.status(loop_.now() + kStatusInterval, [this, asked = mono_now(), known = link_.replica().catalog().index()](Result<model::StatusResponse> response) {
     leader_ = response.ok() ? response->leader : std::string();
     if (response.ok() && response->removed) return told_removed();
     if (response.ok()) {
@@ -513,16 +524,30 @@ void Agent::ask_status() {
       rollout_.set_term(response->term);
       kv_bytes_ = response->kv_bytes;
       kv_bytes_max_ = response->kv_bytes_max;
+      if (response->applied_index >= known) take_allowed_services(response->allowed_services);  // a server can lag
     }
     status_timer_.start_after(leader_.empty() ? kStatusRetry : kStatusInterval);
     refresh();
   });
 }
 
+void Agent::take_allowed_services(const std::vector<std::string>& patterns) {
+  if (patterns.empty() || patterns == options_.services_allowed) return;
+  if (!options_.services_allowed.empty()) LOG_INFO("allowed services changed", {"services", fmt::format("{}", fmt::join(patterns, ","))});
+  options_.services_allowed = patterns;
+  const std::uint64_t revision = local_.revision();
+  leave_out_forbidden();
+  if (local_.revision() != revision) {
+    if (store_) store_->changed(local_);
+    local_changed();
+  }
+  if (on_allowed_services_) on_allowed_services_(patterns);
+}
+
 // Such a node is refused everywhere, so nothing that it still does is of use. One that leaves is given time to end in order.
 void Agent::told_removed() {
   status_timer_.start_after(kStatusInterval);
-  if (!on_removed_ || (left_ && loop_.now() < left_at_ + kLeftGrace)) return;
+  if (!on_removed_ || loop_.now() < leaving_until_) return;
   // Lets `meshctl doctor` explain why the agent has stopped. The error below is logged in any case.
   if (disk_ && make_dirs(options_.data_dir + "/cache").ok()) (void)write_file_atomic(options_.data_dir + kRemovedMarker, "");
   auto tell = std::exchange(on_removed_, {});
@@ -538,10 +563,10 @@ void Agent::told_removed() {
 void Agent::take_clock(WallTime servers, Duration took) {
   if (servers == WallTime{} || took > kClockCallMax) return;
   const Duration ahead = wall_now() - took / 2 - servers;
+  const bool was_skewed = clock_ahead_ && !clock_warning(*clock_ahead_).empty();
   clock_ahead_ = std::chrono::abs(ahead) <= took / 2 ? Duration{} : ahead;  // most clocks are better than this measure
   const std::string warning = clock_warning(*clock_ahead_);
-  if (!warning.empty() && !clock_told_) LOG_WARN("clock skew detected on this host", {"what", warning});
-  clock_told_ = !warning.empty();
+  if (!warning.empty() && !was_skewed) LOG_WARN("clock skew detected on this host", {"what", warning});
 }
 
 void Agent::refresh() {

@@ -30,6 +30,7 @@
 #include "agent/state/local_config.h"
 #include "agent/state/local_state.h"
 #include "agent/state/local_store.h"
+#include "agent/state/protection_store.h"
 #include "agent/proxy/snapshot/socket_guard.h"
 #include "agent/reports/rollout_reports.h"
 #include "agent/rpc/server_client.h"
@@ -60,7 +61,7 @@ struct AgentOptions {
   std::string domain;
   std::string data_dir = {};    // empty: nothing is kept
   std::string cluster_id = {};  // whose catalog the data directory may hold
-  std::vector<std::string> services_allowed = {};  // name patterns of the node's join token; none: not known, all
+  std::vector<std::string> services_allowed = {};  // name patterns that the node may run; none: not known, all
   MetricRegistry* metrics = nullptr;
   model::ScriptChecks scripts = model::ScriptChecks::Off;
   std::string script_socket{};  // see CheckRunner
@@ -120,6 +121,8 @@ class Agent {
   // The servers say that this node is no member any more, and nobody ends this process: on the agent loop, once, with what a
   // person should do.
   void set_on_removed(UniqueFunction<void(const Error&)> fn) { on_removed_ = std::move(fn); }
+  // The servers report other allowed services than before. Local services that they exclude are gone already.
+  void set_on_allowed_services(UniqueFunction<void(const std::vector<std::string>&)> fn) { on_allowed_services_ = std::move(fn); }
   // For the next views.
   void set_members(MembersPtr members);
   void set_listening(ListenAddresses addresses);
@@ -154,10 +157,12 @@ class Agent {
   void follow_listeners();
   bool end_drains();
   bool follow_withdrawals();
+  bool follow_protections();
   [[nodiscard]] WallTime servers_now() const;
   void check_expired(const model::CheckDefinition& check);
   void ask_status();
   void told_removed();
+  void take_allowed_services(const std::vector<std::string>& patterns);
   void take_clock(WallTime servers, Duration took);
   void refresh();
   void publish();
@@ -180,6 +185,7 @@ class Agent {
   std::unique_ptr<net::WorkQueue> disk_;  // with store_ and cache_, from start(): only with a data directory
   std::unique_ptr<LocalStore> store_;
   std::unique_ptr<CatalogCache> cache_;
+  ProtectionStore protections_{loop_.now()};
   AgentMetrics metrics_;
   containers::Registrations containers_;
   bool started_ = false;
@@ -192,10 +198,9 @@ class Agent {
   UserEventsPtr user_events_;
   std::optional<Duration> clock_ahead_;
   std::uint64_t kv_bytes_ = 0, kv_bytes_max_ = 0;  // as the view has them
-  bool clock_told_ = false;
-  bool left_ = false;
-  MonoTime left_at_{};
+  MonoTime leaving_until_{};
   UniqueFunction<void(const Error&)> on_removed_;
+  UniqueFunction<void(const std::vector<std::string>&)> on_allowed_services_;
   AgentViewPtr view_;
   std::deque<Waiter> waiters_;
   net::Timer waiter_timer_;

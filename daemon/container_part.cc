@@ -59,6 +59,12 @@ void ContainerPart::reload(const model::Config& config) {
   if (const Status sent = helper_->send({}); !sent.ok()) disconnect(sent.error());
 }
 
+// The helper responds with its state.
+void ContainerPart::register_again() {
+  if (helper_ == nullptr) return;
+  if (const Status sent = helper_->send({}); !sent.ok()) disconnect(sent.error());
+}
+
 void ContainerPart::follow_client_ip(const agent::AgentView& view) {
   const std::pair inputs(view.local.revision(),
                          view.catalog.table_hash(model::config_table(model::ConfigKind::ServiceDefaults)));

@@ -36,6 +36,9 @@ class ContainerPart final : public agent::SnapshotSource {
     parts.frontends = frontends_;
   }
 
+  // Call when the host's allowed services have changed.
+  void register_again();
+
   // Whether a container captures registered addresses.
   [[nodiscard]] bool captures() const;
   // Includes the agent's own rejections, and declared namespaces that the helper has not reported.

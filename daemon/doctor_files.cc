@@ -159,11 +159,9 @@ doctor::Findings identity_findings(const model::Config& config) {
     if (allowed.empty() || model::service_allowed(allowed, service.name)) continue;
     const std::string patterns = fmt::format("{}", fmt::join(allowed, ","));
     out.push_back(doctor::fault(
-        {"services", service.name}, "not registered: the join token of this host allows only " + patterns,
-        fmt::format(
-            "remove the service, or create a token with 'meshctl token join --services {}' on a server, then "
-            "run 'meshctl leave' and 'meshctl join --token-file FILE' here",
-            shell_word(patterns + "," + service.name))));
+        {"services", service.name}, "not registered: this host may register only " + patterns,
+        fmt::format("remove the service, or run 'meshctl cluster allowed-services {} {}' on a server",
+                    shell_word(identity->record.name), shell_word(patterns + "," + service.name))));
   }
   return out;
 }

@@ -42,7 +42,7 @@ std::optional<AbsenceCause> name_cause(const AgentView& view, const std::string&
 std::optional<AbsenceCause> join_token_cause(const RegistrationFacts& facts, const std::string& service) {
   if (std::ranges::find(facts.forbidden, service) == facts.forbidden.end()) return std::nullopt;
   return AbsenceCause{"it is configured on this host, but the host's join token does not allow it",
-                      "join again with a token that allows the service"};
+                      "add the service with 'meshctl cluster allowed-services' on a server"};
 }
 
 std::optional<AbsenceCause> instance_cause(const model::Catalog& catalog, const model::InstanceView& view) {

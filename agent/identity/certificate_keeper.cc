@@ -543,8 +543,14 @@ void CertificateKeeper::take_servers(const std::vector<std::string>& servers) {
   NodeRecord& record = options_.node.record;
   if (servers.empty() || servers == record.servers) return;
   record.servers = servers;
-  save("server addresses", [files = options_.files, record] { return files.write_record(record); });
+  save("node record", [files = options_.files, record] { return files.write_record(record); });
   if (options_.on_servers) options_.on_servers(record.servers);
+}
+
+void CertificateKeeper::set_allowed_services(std::vector<std::string> patterns) {
+  NodeRecord& record = options_.node.record;
+  record.services = std::move(patterns);
+  save("node record", [files = options_.files, record] { return files.write_record(record); });
 }
 
 void CertificateKeeper::hold(const std::string& subject, std::shared_ptr<const net::TlsIdentity> identity) {

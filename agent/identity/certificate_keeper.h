@@ -100,6 +100,8 @@ class CertificateKeeper final : public SnapshotSource {
   [[nodiscard]] bool loading() const override { return loading_ || publish_due_; }
   // Server addresses from gossip and discovery, for renewing an expired certificate after the servers have moved.
   void set_server_candidates(std::vector<std::string> servers) { server_candidates_ = std::move(servers); }
+  // Saves them in node.json, for the next start.
+  void set_allowed_services(std::vector<std::string> patterns);
   // Of the node, then of each service, with what hinders its renewal.
   [[nodiscard]] std::vector<CertificateFact> certificates() const;
   // ADDRESS:PORT each, as last told.

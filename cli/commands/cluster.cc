@@ -162,16 +162,7 @@ Status token_join(Invocation& run) {
 
 JsonMembers join_token_options(const Invocation& run) {
   JsonMembers body;
-  if (run.has("services")) {
-    JsonList services;
-    const std::string patterns = run.flag("services");
-    for (std::size_t from = 0; from <= patterns.size();) {
-      const auto comma = std::min(patterns.find(',', from), patterns.size());
-      services.emplace_back(patterns.substr(from, comma - from));
-      from = comma + 1;
-    }
-    body.emplace_back("Services", std::move(services));
-  }
+  if (run.has("services")) body.emplace_back("Services", service_patterns(run.flag("services")));
   if (run.has("server-address")) body.emplace_back("ServerAddresses", json_list(run.flags("server-address")));
   return body;
 }
@@ -231,6 +222,7 @@ std::vector<Command> cluster_commands() {
            .arguments = {{.name = "NODE", .help = "node name or ID"}},
            .examples = {{"meshctl cluster remove host-c", "remove a server that lost its disk, before joining a replacement"}},
            .run = remove_member},
+          allowed_services_command(),
           cluster_replace_command(),
           cluster_recover_command(),
           {.path = "cluster members",

@@ -31,8 +31,10 @@ class Client;
 [[nodiscard]] Command cluster_init_command();           // of the noun cluster
 [[nodiscard]] Command cluster_recover_command();        // the same
 [[nodiscard]] Command cluster_replace_command();        // the same
+[[nodiscard]] Command allowed_services_command();       // the same
 [[nodiscard]] std::vector<Command> services_commands();
 [[nodiscard]] std::vector<Command> adopt_commands();
+[[nodiscard]] std::vector<Command> protect_commands();
 [[nodiscard]] std::vector<Command> nodes_commands();
 [[nodiscard]] std::vector<Command> members_commands();
 [[nodiscard]] std::vector<Command> health_commands();
@@ -77,6 +79,12 @@ class Client;
 [[nodiscard]] std::vector<Command> kubernetes_commands();
 // The members of a request for a join token that --services and --server-address set.
 [[nodiscard]] JsonMembers join_token_options(const Invocation& run);
+// "web,api-*" as a JSON list.
+[[nodiscard]] JsonValue service_patterns(std::string_view patterns);
+// `own`, followed by the flags that name meshd-steer's files.
+[[nodiscard]] std::vector<Flag> with_capture_flags(std::vector<Flag> own);
+// Runs `meshd-steer WORDS...` with those flags, and returns its output.
+[[nodiscard]] Result<std::string> run_capture_verb(Invocation& run, std::vector<std::string> words);
 [[nodiscard]] std::vector<Command> doctor_commands();
 [[nodiscard]] Command debug_command();
 [[nodiscard]] std::vector<Command> validate_commands();

@@ -1,15 +1,19 @@
 // Making a mesh, and bringing this host into one or out of it. The daemon does it; systemd, where it runs, starts it.
 #include "cli/commands/host.h"
 
+#include <fmt/ranges.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <cstdlib>
+#include <map>
 
+#include "base/text/shell.h"
 #include "cli/commands/commands.h"
 #include "cli/config_files.h"
 #include "cli/fence.h"
 #include "cli/invocation.h"
+#include "cli/output.h"
 #include "cli/program.h"
 #include "model/config/config.h"
 
@@ -142,6 +146,12 @@ Status cluster_recover(Invocation& run) {
   return {};
 }
 
+std::string unused_token_note(const JsonValue& member) {
+  return fmt::format("The token was not used, so this host's allowed services are still {}. To change them, run "
+                     "'meshctl cluster allowed-services {} PATTERNS' on a server.\n",
+                     cli::joined(member.at("AllowedServices"), ","), shell_word(cell(member, "Node")));
+}
+
 Status join(Invocation& run) {
   if (!run.has("token-file")) return error(Code::Invalid, "'join' needs --token-file FILE, or - for standard input");
   MESH_TRY(joined, run_host_verb(run, "join", {"token-file", "timeout", "server-address", "consul-config"}));
@@ -152,9 +162,11 @@ Status join(Invocation& run) {
   JsonMembers result;
   for (const char* name : {"ClusterID", "Node", "NodeID", "Kind"}) result.push_back({name, JsonValue(cell(joined, name))});
   result.push_back({"Changed", JsonValue(changed)});
+  result.push_back({"AllowedServices", joined.at("AllowedServices")});
+  const bool token_unused = cell(joined, "Changed") != "true" && !joined.at("AllowedServices").items().empty();
   run.show(JsonValue(std::move(result)),
-           fmt::format("{} is a member of cluster {} as {}\n{}\n", cell(joined, "Node"), cell(joined, "ClusterID"),
-                       cell(joined, "Kind"), changed ? started : "Nothing changed"));
+           fmt::format("{} is a member of cluster {} as {}\n{}\n{}", cell(joined, "Node"), cell(joined, "ClusterID"),
+                       cell(joined, "Kind"), changed ? started : "Nothing changed", token_unused ? unused_token_note(joined) : ""));
   return {};
 }
 
@@ -186,6 +198,31 @@ Status claim_identity(Invocation& run) {
   return {};
 }
 
+// Warns of the closed ports, which open when the host leaves, and returns them. Null: they are unknown.
+JsonValue warn_of_opening_ports(Invocation& run, Client& client) {
+  const auto preview = run_host_verb(run, "leave", {}, {"--dry-run"});
+  if (!preview.ok()) {
+    print_warnings({"any ports that meshd has closed open when this host leaves, and they cannot be listed: " + preview.error().message});
+    return {};
+  }
+  const JsonValue& ports = preview->at("ClosedPorts");
+  if (ports.items().empty()) return ports;
+  const auto services = client.get_json("/v1/agent/services");
+  std::map<std::string, std::string> owners;
+  for (std::size_t i = 0; services.ok() && i < services->members().size(); ++i) {
+    const JsonValue& service = services->members()[i].second;
+    owners.emplace(cell(service, "Port") + "/tcp", cell(service, "Service"));
+    for (const JsonValue& port : service.at("Ports").items()) owners.emplace(cell(port, "Port") + "/tcp", cell(service, "Service"));
+  }
+  std::vector<std::string> names;
+  for (const JsonValue& port : ports.items()) {
+    std::string& name = names.emplace_back(port.string().value_or(""));
+    if (const auto owner = owners.find(name); owner != owners.end()) name += fmt::format(" ({})", printable(owner->second));
+  }
+  print_warnings({fmt::format("leaving opens these closed ports to all hosts: {}", fmt::join(names, ", "))});
+  return ports;
+}
+
 // The catalog first, while the agent still may write; then the units; then what is on this host.
 Status leave(Invocation& run) {
   if (fence_reason(local_data_dir(run))) {
@@ -194,6 +231,7 @@ Status leave(Invocation& run) {
     return {};
   }
   MESH_TRY(client, run.client());
+  const JsonValue opened = warn_of_opening_ports(run, *client);
   MESH_TRY_STATUS(confirm_on_terminal(run, "Deregister this host's services, and delete its keys and state? It needs a new join token to return."));
   auto told = client->call(net::HttpMethod::Put, "/v1/agent/leave");
   const bool offline = !client->answered() && !told.ok() && told.error().code == Code::Unavailable;
@@ -201,7 +239,7 @@ Status leave(Invocation& run) {
     return error(Code::Unavailable, "{}; use --force to delete this host's state without the agent", told.error().message);
   if (!told.ok() && !offline) return std::move(told).error();
   MESH_TRY(left, clean_host(run, "leave"));
-  run.show(left, fmt::format("{} has left cluster {}; the files in /etc/meshd were kept\n", cell(left, "Node"), cell(left, "ClusterID")));
+  run.show(json_with(left, "OpenedPorts", opened), fmt::format("{} has left cluster {}; the files in /etc/meshd were kept\n", cell(left, "Node"), cell(left, "ClusterID")));
   return {};
 }
 
@@ -290,7 +328,10 @@ std::vector<Command> host_commands() {
        .summary = "Permanently remove this host from the mesh",
        .details = "A server first leaves Raft, which fails if it is the last server or the rest\n"
                   "would have no quorum. Under systemd, the command stops the daemons. Otherwise,\n"
-                  "stop meshd afterwards and finish with 'meshctl leave --force'.",
+                  "stop meshd afterwards and finish with 'meshctl leave --force'.\n\n"
+                  "The host's closed ports open, and the command lists them first. Its applications\n"
+                  "can no longer reach other hosts' closed ports, so run 'meshctl protect --undo'\n"
+                  "beforehand for the services that they call. See docs/hosts.md.",
        .flags = with_host_flags({{.name = "force", .help = "leave even if the agent is unreachable; the catalog is updated later"}}),
        .examples = {{"meshctl leave", "deregisters the host, stops its units, removes its keys and state"}},
        .run = leave},

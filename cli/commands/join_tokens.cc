@@ -1,4 +1,4 @@
-// `token list` and `token revoke`.
+// `token list`, `token revoke` and `cluster allowed-services`.
 #include <fmt/ranges.h>
 
 #include <algorithm>
@@ -88,6 +88,46 @@ Status revoke_join_token(Invocation& run) {
   return {};
 }
 
+Status show_allowed_services(Invocation& run) {
+  MESH_TRY(client, run.client());
+  MESH_TRY(list, read_join_tokens(*client));
+  if (list.members.empty())
+    return error(Code::Unsupported,
+                 "this agent or the servers do not report allowed services; upgrade them first");
+  std::ranges::sort(list.members, {}, &model::AllowedServices::name);
+  Table table({"NODE", "SERVICES"});
+  JsonList rows;
+  for (const model::AllowedServices& member : list.members) {
+    if (run.argument_count() != 0 && !model::same_name(member.name, run.argument(0))) continue;
+    table.add({member.name, fmt::format("{}", fmt::join(member.services, ","))});
+    rows.emplace_back(
+        JsonMembers{{"Node", JsonValue(member.name)}, {"Services", json_list(member.services)}});
+  }
+  if (rows.empty()) return error(Code::NotFound, "the mesh has no node {}", run.argument(0));
+  run.show(JsonValue(std::move(rows)), table.text());
+  return {};
+}
+
+Status allowed_services(Invocation& run) {
+  if (run.argument_count() < 2) {
+    if (run.has("force")) return error(Code::Invalid, "--force needs a node and its new patterns");
+    return show_allowed_services(run);
+  }
+  const std::string& node = run.argument(0);
+  const std::string& patterns = run.argument(1);
+  const JsonValue services = service_patterns(patterns);
+  const JsonValue body(JsonMembers{{"Services", services}, {"Force", JsonValue(run.has("force"))}});
+  MESH_TRY(applied, run.call_json(net::HttpMethod::Put, "/v1/mesh/allowed-services/" + url_escape(node),
+                                  json_text(body)));
+  const bool changed = applied.boolean().value_or(false);
+  run.show(JsonValue(JsonMembers{
+               {"Node", JsonValue(node)}, {"Services", services}, {"Changed", JsonValue(changed)}}),
+           changed ? fmt::format("{} may now register {}; its agent follows within a few seconds\n", node,
+                                 patterns)
+                   : fmt::format("{} may already register {}; nothing changed\n", node, patterns));
+  return {};
+}
+
 }  // namespace
 
 std::vector<Command> join_token_commands() {
@@ -106,6 +146,35 @@ std::vector<Command> join_token_commands() {
                       .help = "file containing the join token, or - for standard input"}},
            .examples = {{"meshctl token revoke --token-file leaked.txt", "revoke a token without its ID"}},
            .run = revoke_join_token}};
+}
+
+JsonValue service_patterns(std::string_view patterns) {
+  JsonList services;
+  for (std::size_t from = 0; from <= patterns.size();) {
+    const auto comma = std::min(patterns.find(',', from), patterns.size());
+    services.emplace_back(std::string(patterns.substr(from, comma - from)));
+    from = comma + 1;
+  }
+  return JsonValue(std::move(services));
+}
+
+Command allowed_services_command() {
+  return {
+      .path = "cluster allowed-services",
+      .summary = "Show or change the services that a host may register",
+      .details =
+          "A host starts with the patterns of its join token. PATTERNS replaces them, and the\n"
+          "host stays in the mesh. Its agent registers the configured services that are now\n"
+          "allowed. Its certificates for services that are no longer allowed are revoked.\n"
+          "Requires the same permissions as 'token join'.",
+      .arguments = {{.name = "NODE", .help = "node name; omit it to list all hosts", .optional = true},
+                    {.name = "PATTERNS",
+                     .help = "the complete new list, such as web,api-*, or * for all",
+                     .optional = true}},
+      .flags = {{.name = "force", .help = "deregister the host's services that are no longer allowed"}},
+      .examples = {{"meshctl cluster allowed-services", "list the patterns of each host"},
+                   {"meshctl cluster allowed-services app1 wiki,jobs", "let app1 register wiki and jobs"}},
+      .run = allowed_services};
 }
 
 }  // namespace mesh::cli

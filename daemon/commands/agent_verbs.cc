@@ -20,6 +20,7 @@ Status run(const cli::Parsed& parsed, char** environment, OpenServerFolder open_
   if (parsed.command->path == "join") return run_join(std::move(config), join_wish(parsed), open_folder);
   if (parsed.command->path == "reset") return run_reset(config, open_folder);
   if (parsed.command->path == "claim") return run_claim(std::move(config));
+  if (parsed.flags.contains("dry-run")) return run_leave_preview(config);
   return run_leave(std::move(config), open_folder);
 }
 

@@ -105,7 +105,7 @@ std::vector<cli::Command> commands() {
        .examples = {{"meshd join --token-file -", "requests a certificate from a server named in the token"}}},
       {.path = "leave",
        .summary = "Delete this host's membership data; see 'meshctl leave'",
-       .flags = daemon_flags(),
+       .flags = daemon_flags({{.name = "dry-run", .help = "change nothing, and list the closed ports that would open"}}),
        .examples = {{"meshd leave", "removes this host's keys and state"}}},
       {.path = "reset",
        .summary = "Discard this host's identity locally; see 'meshctl identity reset'",

@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <optional>
 
+#include "agent/capture/registered.h"
 #include "agent/identity/join.h"
 #include "agent/identity/node_files.h"
 #include "agent/rpc/server_channel.h"
@@ -54,7 +55,9 @@ Result<std::string> read_input() {
 enum class Outcome : std::uint8_t { Changed, Unchanged };
 
 void print(const agent::NodeRecord& record, Outcome outcome = Outcome::Changed) {
+  const JsonList services(record.services.begin(), record.services.end());
   const JsonValue result(JsonMembers{{"ClusterID", JsonValue(record.cluster_id)},
+                                     {"AllowedServices", JsonValue(services)},
                                      {"Node", JsonValue(record.name)},
                                      {"NodeID", JsonValue(record.node_id)},
                                      {"Kind", JsonValue(std::string(enum_text(record.kind)))},
@@ -220,6 +223,20 @@ Status run_leave(model::Config config, OpenServerFolder open_folder) {
   MESH_TRY(record, files.read_record());
   MESH_TRY_STATUS(remove_identity(config, open_folder));
   print(record);
+  return {};
+}
+
+// The agent's file for meshd-steer has the guards of the configuration and of `meshctl protect`, and outlasts the agent.
+Status run_leave_preview(const model::Config& config) {
+  MESH_TRY(text, read_file(fmt::format("{}/{}", config.run_dir, agent::kRegisteredFile), agent::kRegisteredBytesMax));
+  MESH_TRY(registered, agent::parse_registered(text));
+  JsonList ports;
+  for (const agent::GuardedPort& guard : registered.guards)
+    if (guard.exposure == model::Exposure::Mesh && !guard.address) ports.emplace_back(fmt::format("{}/{}", guard.port, guard.udp ? "udp" : "tcp"));
+  for (const agent::GuardedProcess& guard : registered.processes)
+    for (const model::PortRange& range : guard.ranges)
+      if (guard.exposure == model::Exposure::Mesh) ports.emplace_back(range.to_string() + "/tcp");
+  std::printf("%s\n", json_text(JsonValue(JsonMembers{{"ClosedPorts", JsonValue(std::move(ports))}})).c_str());
   return {};
 }
 

@@ -48,6 +48,8 @@ struct JoinWish {
 // `meshd leave`: removes what NodeFiles, the agent and a server keep. Precondition: not joined, or a server without
 // open_folder.
 [[nodiscard]] Status run_leave(model::Config config, OpenServerFolder open_folder);
+// `meshd leave --dry-run`: prints the ports that are closed to other hosts.
+[[nodiscard]] Status run_leave_preview(const model::Config& config);
 
 // `meshd reset`: deletes the identity and all state without telling the cluster.
 [[nodiscard]] Status run_reset(const model::Config& config, OpenServerFolder open_folder);

@@ -277,6 +277,17 @@ struct MemberRevokeCommand {
   MESH_MESSAGE(MemberRevokeCommand, MESH_MEMBER_REVOKE_FIELDS)
 };
 
+// Replaces the services that a member may run. Those that are no longer allowed lose their instances and certificates on that
+// host. Not applied if the patterns are the same. Errors: NotFound; Precondition (there are such instances, but no `force`; the
+// revocation list is full); Unsupported (an agent is too old).
+#define MESH_MEMBER_SERVICES_FIELDS(F)                                    \
+  F(1, std::string, node, "Node", "id or name of the member")             \
+  F(2, ListOf<std::string>, services, "Services", "name patterns")        \
+  F(3, bool, force, "Force", "deregister instances that are not allowed")
+struct MemberServicesCommand {
+  MESH_MESSAGE(MemberServicesCommand, MESH_MEMBER_SERVICES_FIELDS)
+};
+
 // A server tells where its RPC port is. NotFound without that server on that node.
 #define MESH_SERVER_UPDATE_FIELDS(F)                                                                         \
   F(1, std::uint64_t, server_id, "ServerID", "")                                                             \
@@ -565,7 +576,8 @@ struct CaConfigPutCommand {
   B(X, 105, MeshGatewayPut, "mesh-gateway-put", 105, mesh_gateway_put, MESH_MESH_GATEWAY_PUT_FIELDS, kPeeringLevel) \
   B(X, 110, CaConfigPut, "ca-config-put", 110, ca_config_put, MESH_CA_CONFIG_PUT_FIELDS, kCaConfigLevel) \
   B(X, 120, SilencePut, "silence-put", 120, silence_put, MESH_SILENCE_PUT_FIELDS, kSilenceLevel)             \
-  B(X, 121, SilenceDelete, "silence-delete", 121, silence_delete, MESH_SILENCE_DELETE_FIELDS, kSilenceLevel)
+  B(X, 121, SilenceDelete, "silence-delete", 121, silence_delete, MESH_SILENCE_DELETE_FIELDS, kSilenceLevel) \
+  B(X, 130, MemberServices, "member-services", 130, member_services, MESH_MEMBER_SERVICES_FIELDS, kAllowedServicesLevel)
 
 #define MESH_BODY_KIND(E, value, Kind, text, ...) E(value, Kind, text)
 #define MESH_COMMAND_KIND_VALUES(E) E(0, None, "none") MESH_COMMAND_BODIES(MESH_BODY_KIND, E)

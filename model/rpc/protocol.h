@@ -149,7 +149,8 @@ struct ServerStatus {
   F(12, std::uint64_t, kv_bytes_max, "KVBytesMax", "from which on this server, if it leads, refuses new ones") \
   F(13, std::optional<Autopilot>, autopilot, "Autopilot", "in force, if this server leads; absent: an older release") \
   F(14, std::optional<WallTime>, clock, "Clock", "this server's own; absent: an older release")   \
-  F(15, WallTime, cluster_time, "ClusterTime", "the highest command time; 0: an older release")
+  F(15, WallTime, cluster_time, "ClusterTime", "the highest command time; 0: an older release") \
+  F(16, ListOf<std::string>, allowed_services, "AllowedServices", "of the member that asks; none: not known", kOmitEmpty)
 // A server's clock, or the cluster's time, that differs from the servers' agreed time by more is wrong.
 inline constexpr Duration kClockErrorMin = seconds(30);
 struct StatusResponse {
@@ -336,9 +337,16 @@ struct JoinTokenListRequest {
 struct JoinTokenHost {
   MESH_MESSAGE(JoinTokenHost, MESH_JOIN_TOKEN_HOST_FIELDS)
 };
+#define MESH_ALLOWED_SERVICES_FIELDS(F)        \
+  F(1, std::string, name, "Node", "node name") \
+  F(2, ListOf<std::string>, services, "Services", "name patterns that the node may run")
+struct AllowedServices {
+  MESH_MESSAGE(AllowedServices, MESH_ALLOWED_SERVICES_FIELDS)
+};
 #define MESH_JOIN_TOKEN_LIST_RESPONSE_FIELDS(F) \
   F(1, ListOf<JoinToken>, tokens, "Tokens", "in order of id, used up and expired ones too; no secrets and no hashes") \
-  F(2, ListOf<JoinTokenHost>, hosts, "Hosts", "current members, including those of revoked tokens")
+  F(2, ListOf<JoinTokenHost>, hosts, "Hosts", "current members, including those of revoked tokens") \
+  F(3, ListOf<AllowedServices>, members, "Members", "current members, including the first server", kOmitEmpty)
 struct JoinTokenListResponse {
   MESH_MESSAGE(JoinTokenListResponse, MESH_JOIN_TOKEN_LIST_RESPONSE_FIELDS)
 };

@@ -290,6 +290,7 @@ void IdentityService::join_token_list(const Request<model::JoinTokenListRequest>
   });
   state().members().each({}, [&](const Bytes&, const model::Member& member) {
     if (!member.revoked_at && !member.token_id.empty()) response.hosts.push_back({member.name, member.token_id});
+    if (!member.revoked_at) response.members.push_back({member.name, member.services});
   });
   reply.finish(encode(response));
 }

@@ -52,6 +52,8 @@ void advance_time(Transaction& tx);
 void drop_ended_roots(Transaction& tx);
 // Removes the revocations of certificates that no agent would accept any more.
 void drop_expired_revocations(Transaction& tx);
+// Adds a service certificate to the revocation list. Errors: as of CertificateRevokeCommand.
+[[nodiscard]] Status revoke_leaf(Transaction& tx, const model::Leaf& leaf, const std::string& reason);
 
 // Stores the level of a member's agent (server/state/agent_levels.h). Does nothing below kAgentLevelsSince.
 void set_agent_level(Transaction& tx, const model::NodeId& node_id, std::uint32_t level);

@@ -39,6 +39,11 @@ void drop_expired_revocations(Transaction& tx) {
 Result<Applied> apply(Transaction& tx, const model::CertificateRevokeCommand& body) {
   if (tx.catalog().revocations().find(body.serial) != nullptr) return Applied{true, body.serial};
   MESH_TRY(leaf, revocable_leaf(tx.state(), body.serial));
+  MESH_TRY_STATUS(revoke_leaf(tx, leaf, body.reason));
+  return Applied{true, body.serial};
+}
+
+Status revoke_leaf(Transaction& tx, const model::Leaf& leaf, const std::string& reason) {
   MESH_TRY_STATUS(check_agents_enforce(tx.state(), model::kRevocationLevel, "certificate revocations"));
   drop_expired_revocations(tx);
   if (tx.catalog().revocations().size() >= model::kRevocationsMax)
@@ -48,14 +53,14 @@ Result<Applied> apply(Transaction& tx, const model::CertificateRevokeCommand& bo
         "and 'meshctl ca revoke'",
         model::kRevocationsMax);
   model::Revocation row;
-  row.serial = body.serial;
+  row.serial = leaf.serial;
   row.node_id = leaf.node_id;
   row.service = leaf.service;
   row.not_after = leaf.not_after;
   row.revoked_at = tx.time();
-  row.reason = body.reason;
-  tx.upsert<model::Revocation>(model::kTableRevocations, body.serial, std::move(row), nullptr);
-  return Applied{true, body.serial};
+  row.reason = reason;
+  tx.upsert<model::Revocation>(model::kTableRevocations, leaf.serial, std::move(row), nullptr);
+  return {};
 }
 
 }  // namespace mesh::server

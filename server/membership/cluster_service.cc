@@ -49,6 +49,9 @@ Result<model::StatusResponse> ClusterService::status(const Request<model::Status
   response.time = parts_.clock.now();
   response.clock = wall_now();
   response.cluster_time = state.clock().time;
+  const bool is_local = request.peer.kind == net::RpcPeer::Kind::Local;
+  if (const model::Member* member = state.member(is_local ? parts_.node_id : request.peer.id))
+    response.allowed_services = member->services;
   for (model::ServerStatus& server : response.servers)
     server.clock_ahead = parts_.clock.error_of(raft::ServerId(server.server_id));
   return response;

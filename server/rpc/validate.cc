@@ -292,6 +292,13 @@ Status validate_body(const model::MemberRevokeCommand& body) {
   return {};
 }
 
+Status validate_body(const model::MemberServicesCommand& body) {
+  MESH_TRY_STATUS(check_name("the node", body.node));
+  if (body.services.empty() || body.services.size() > model::kJoinTokenServicesMax)
+    return error(Code::Invalid, "a host must have 1 to {} service name patterns", model::kJoinTokenServicesMax);
+  return check_patterns(body.services);
+}
+
 Status validate_body(const model::RestoreCommand& body) {
   if (body.restore_id.size() != model::kRequestIdBytes) return error(Code::Invalid, "the restore ID must be {} bytes long", model::kRequestIdBytes);
   if (!Uuid::parse(body.cluster_id).ok()) return error(Code::Invalid, "the snapshot does not identify a cluster");
@@ -424,6 +431,7 @@ Status check_migration_item(const model::MigrationItem& item) {
   }
   if (item.intention) {
     MESH_TRY_STATUS(check_id("the ID", item.intention->id));
+    if (item.intention->protection) return error(Code::Invalid, "an intention from Consul cannot have a Protection");
     MESH_TRY_STATUS(validate_body(model::IntentionUpsertCommand{.intention = *item.intention}));
   }
   if (item.query) {

@@ -86,6 +86,20 @@ def configuration_change(fleet):
     return "a typo is rejected; a valid change is reloaded on every host"
 
 
+def allowed_services_change(fleet):
+    def lists():
+        rows = json.loads(fleet.server.run(["meshctl", "cluster", "allowed-services", "--json"])[1])
+        return [row["Services"] for row in rows]
+
+    config = {"meta": {"rack": "r7"}}
+    play(fleet, "site.yml", meshd_config=config, meshd_allowed_services=["web"])
+    play(fleet, "site.yml", meshd_config=config)
+    expect(lists() == [["web"]] * 5, lists())
+    play(fleet, "site.yml", meshd_config=config, meshd_allowed_services=["*"])
+    expect(lists() == [["*"]] * 5, lists())
+    return "a changed list is applied in place, and an empty one widens nothing"
+
+
 def upgrade_stops_for_a_dead_server(fleet):
     fleet.hosts[2].run(["systemctl", "stop", SERVER], timeout=90)
     status = ["meshctl", "cluster", "status"]
@@ -125,5 +139,6 @@ def upgrade_resumes(fleet):
 
 
 run_part("ansible", ["managed"] * 5,
-         [setup, first_run, second_run, configuration_change, upgrade_stops_for_a_dead_server,
-          upgrade_stops_for_a_broken_package, upgrade_stops_for_a_failed_check, upgrade_resumes])
+         [setup, first_run, second_run, configuration_change, allowed_services_change,
+          upgrade_stops_for_a_dead_server, upgrade_stops_for_a_broken_package,
+          upgrade_stops_for_a_failed_check, upgrade_resumes])

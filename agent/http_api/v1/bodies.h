@@ -108,6 +108,13 @@ struct JoinTokenAnswer {
   MESH_MESSAGE(JoinTokenAnswer, MESH_JOIN_TOKEN_ANSWER_FIELDS)
 };
 
+#define MESH_MEMBER_SERVICES_BODY_FIELDS(F)                        \
+  F(1, ListOf<std::string>, services, "Services", "name patterns") \
+  F(2, bool, force, "Force", "deregister instances that are no longer allowed")
+struct MemberServicesBody {
+  MESH_MESSAGE(MemberServicesBody, MESH_MEMBER_SERVICES_BODY_FIELDS)
+};
+
 #define MESH_CLUSTER_ANSWER_FIELDS(F)                                                                   \
   F(1, std::string, cluster_id, "ClusterID", "")                                                        \
   F(2, std::string, datacenter, "Datacenter", "")                                                       \
@@ -124,7 +131,8 @@ struct JoinTokenAnswer {
   F(13, std::uint64_t, kv_bytes_max, "KVBytesMax", "from which on new keys are refused")             \
   F(14, std::uint32_t, command_level, "CommandLevel", "of what the servers may use: raised when the last of them knows more") \
   F(15, bool, partial_catalog, "PartialCatalog", "this agent replicates only its subscriptions") \
-  F(16, std::uint64_t, subscriptions, "Subscriptions", "of this agent; 0 with a complete catalog")
+  F(16, std::uint64_t, subscriptions, "Subscriptions", "of this agent; 0 with a complete catalog") \
+  F(17, ListOf<std::string>, allowed_services, "AllowedServices", "name patterns that this host may run", kOmitEmpty)
 struct ClusterAnswer {
   MESH_MESSAGE(ClusterAnswer, MESH_CLUSTER_ANSWER_FIELDS)
 };

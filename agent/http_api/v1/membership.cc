@@ -4,6 +4,7 @@
 
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"
+#include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/v1/shapes.h"
 #include "base/uuid.h"
 #include "model/names.h"
@@ -82,6 +83,13 @@ void handlers::mesh_member_delete(std::unique_ptr<Call> call) {
   if (!node.ok()) command.name = call->argument(0);
   apply(std::move(call), model::make_command(std::move(command)),
         [](Call& done, const model::CommandResult&) { done.reply_bool(true); });
+}
+
+void handlers::mesh_allowed_services_put(std::unique_ptr<Call> call) {
+  auto body = call->body_as<MemberServicesBody>();
+  if (!body.ok()) return call->fail(body.error());
+  model::MemberServicesCommand command{.node = call->argument(0), .services = std::move(body->services), .force = body->force};
+  apply(std::move(call), model::make_command(std::move(command)));
 }
 
 void handlers::agent_force_leave(std::unique_ptr<Call> call) {

@@ -1,7 +1,6 @@
 """Joins, removals, and hosts or servers that are down."""
 
 import shutil
-import signal
 from pathlib import Path
 
 from faults.lab import PATIENCE, case, printed
@@ -49,14 +48,8 @@ def join_token_forbids_the_service(lab):
     host.join(lab.a.ctl("token", "join", "--services", "api-*").strip())
     lab.define(host, "name: batch", reload=False)
     lab.systemctl(host, "start", "meshd")
-    fix = lab.doctor(host, "services", r"batch: not registered: the join token .* allows only api-\*")
-    token = lab.run_fix(lab.a, fix, "meshctl token join")
-    # Without systemd, `leave` cannot stop the agent. It says so, and prints the command that completes it.
-    _, _, rest = lab.meshctl(host, "leave", "--no-start", *host.place)
-    host.daemon.allow_exit(4)
-    host.daemon.stop(signal.SIGTERM, PATIENCE)
-    lab.run_fix(host, rest, "meshctl leave")
-    join_as_advised(lab, host, fix, token)
+    fix = lab.doctor(host, "services", r"batch: not registered: this host may register only api-\*")
+    lab.run_fix(lab.a, fix, "meshctl cluster allowed-services")
     wait_until("batch in the catalog", lambda: lab.a.http.json("/v1/catalog/service/batch"), PATIENCE, 0.2)
 
 

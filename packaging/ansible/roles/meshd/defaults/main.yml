@@ -21,7 +21,8 @@ meshd_bootstrap: false
 meshd_default_action: deny
 # File on meshd_control_host that receives the management token, relative to root's home directory.
 meshd_bootstrap_file: meshd-bootstrap.json
-# Name patterns of the services that a joining host may register. If empty, all.
+# Name patterns of the services that the host may register, or ['*'] for all. If empty, a new host may register
+# all, and a member retains its list.
 meshd_allowed_services: []
 
 # Require a healthy host and cluster before upgrading. Turn it off to install a fix on a broken host.

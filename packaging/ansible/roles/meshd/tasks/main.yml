@@ -36,6 +36,11 @@
     enabled: true
   when: meshd_identity.stat.exists
 
+# An empty list leaves the host's list alone, so that the role never widens it by default.
+- name: Apply meshd_allowed_services
+  ansible.builtin.include_tasks: allowed_services.yml
+  when: meshd_allowed_services | length > 0 and (meshd_identity.stat.exists or not ansible_check_mode)
+
 - name: Resolve mesh names
   ansible.builtin.command: meshctl dns enable --yes --json
   register: meshd_resolver
