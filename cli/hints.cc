@@ -16,7 +16,9 @@
 #include "model/peering/service_key.h"
 #include "model/policy/authorize.h"
 #include "model/policy/rule_source.h"
+#include "net/address.h"
 #include "net/http/client.h"
+#include "net/ip_network.h"
 #include "net/loop/loop.h"
 
 namespace mesh::cli {
@@ -78,6 +80,21 @@ std::string unknown_endpoint_warning(Client& client, const model::RuleSource& en
   return unknown_node_warning(client, endpoint.name.substr(model::kNodeSourcePrefix.size()));
 }
 
+// A rule compares whole names, so it never matches a mesh name, a port or an address.
+std::string rule_endpoint_warning(Client& client, std::string_view text) {
+  const auto endpoint = model::RuleSource::parse(text);
+  const std::size_t end = endpoint.name.find_first_of(".:");
+  if (end == std::string_view::npos || model::is_node_source(endpoint.name))
+    return endpoint.is_qualified() ? std::string() : unknown_endpoint_warning(client, endpoint);
+  if (net::IpAddress::parse(text).ok() || net::Address::parse(text).ok() || net::IpNetwork::parse(text).ok())
+    return fmt::format(
+        "this rule has no effect on calls from or to the address '{}'; name a service, or a host as "
+        "node/NAME",
+        text);
+  return fmt::format("this rule has no effect on the service '{0}', because '{1}' is not its name; use '{0}'",
+                     text.substr(0, text.size() - endpoint.name.size() + end), text);
+}
+
 double rate_at(const JsonValue& row, std::string_view name) { return row.at(name).real().value_or(0); }
 
 Result<JsonValue> last_minute_by(Client& client, const CallPair& pair, std::string_view dimension) {
@@ -96,6 +113,13 @@ NameWarnings unknown_name_warnings(Client& client, const CallPair& pair) {
     warnings.source = unknown_endpoint_warning(client, source);
   if (pair.destination != pair.source)
     warnings.destination = unknown_endpoint_warning(client, model::RuleSource::parse(pair.destination));
+  return warnings;
+}
+
+NameWarnings rule_name_warnings(Client& client, const CallPair& pair) {
+  NameWarnings warnings;
+  warnings.source = rule_endpoint_warning(client, pair.source);
+  if (pair.destination != pair.source) warnings.destination = rule_endpoint_warning(client, pair.destination);
   return warnings;
 }
 

@@ -30,6 +30,8 @@ struct NameWarnings {
   void print() const;  // on standard error
 };
 [[nodiscard]] NameWarnings unknown_name_warnings(Client& client, const CallPair& pair);
+// The same for an intention or grant, in which a dot or a colon selects nothing.
+[[nodiscard]] NameWarnings rule_name_warnings(Client& client, const CallPair& pair);
 
 // The same for a service of this datacenter that a route names.
 [[nodiscard]] std::string unknown_target_warning(Client& client, std::string_view service);

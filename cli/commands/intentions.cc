@@ -152,7 +152,7 @@ Status set(Invocation& run, std::string_view action) {
   MESH_TRY_STATUS(check_replaces(run, present, json));
   std::string body = json_text(json);
   MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/connect/intentions/exact?" + pair_query(run), std::move(body)));
-  unknown_name_warnings(*client, {run.argument(0), run.argument(1)}).print();
+  rule_name_warnings(*client, {run.argument(0), run.argument(1)}).print();
   run.show(JsonValue(true), fmt::format("{} -> {}: {}{}{}\n", run.argument(0), run.argument(1), action, run.has("jwt") ? " with a token" : "",
                                         requests ? " matching requests; the default action applies to the rest" : ""));
   return {};
@@ -168,7 +168,7 @@ Status grant(Invocation& run) {
   MESH_TRY_STATUS(check_peers_of_pair(run, *client));
   const JsonValue body(JsonMembers{{"For", JsonValue(life)}, {"Why", JsonValue(run.flag("why"))}});
   MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/mesh/grants?" + pair_query(run), json_text(body)));
-  unknown_name_warnings(*client, {run.argument(0), run.argument(1)}).print();
+  rule_name_warnings(*client, {run.argument(0), run.argument(1)}).print();
   run.show(JsonValue(true), fmt::format("{} -> {}: allowed for {}, then intentions apply again\n", run.argument(0), run.argument(1), life));
   return {};
 }
