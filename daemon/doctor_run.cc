@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "agent/doctor/balanced_capture.h"
+#include "agent/doctor/bypasses.h"
 #include "agent/doctor/chains.h"
 #include "agent/doctor/clocks.h"
 #include "agent/doctor/cluster.h"
@@ -16,6 +17,7 @@
 #include "agent/doctor/traffic.h"
 #include "agent/doctor/udp_senders.h"
 #include "daemon/own_paths.h"
+#include "daemon/steer/client/counts_query.h"
 #include "model/acl/token_secrets.h"
 
 namespace mesh::daemon {
@@ -66,6 +68,19 @@ std::vector<agent::ServiceFact> merge_fallback_addresses(const std::vector<agent
   return merged;
 }
 
+doctor::Findings check_bypasses(const DoctorInput& input) {
+  doctor::Findings out = doctor::inbound_bypass_findings(input.view->local);
+  if (!input.facts.redirects || !input.facts.steering || !input.files || input.snapshot == nullptr ||
+      input.snapshot->registered == nullptr)
+    return out;
+  const auto counts = query_direct_counts(input.files->running.run_dir + "/steer.sock", {});
+  if (counts.ok())
+    doctor::append(out, doctor::captured_bypass_findings(counts->captures, *input.snapshot->registered));
+  else if (counts.error().code != Code::Unavailable)  // the steering check reports that
+    out.push_back(model::not_checked("services", "captured applications", counts.error()));
+  return out;
+}
+
 doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) {
   doctor::Findings out = doctor::task_limit_findings(input.files && input.files->server);
   doctor::append(out, agent::look_at_host(input.facts));
@@ -79,6 +94,7 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
     doctor::append(
         out, doctor::application_listener_findings(input.view->local, *input.snapshot, std::move(reserved)));
   }
+  doctor::append(out, check_bypasses(input));
   doctor::append(out, std::move(input.containers));
   doctor::append(out,
                  doctor::older_udp_sender_findings(input.view->catalog, input.view->local.node().id.text()));
@@ -89,6 +105,7 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
     doctor::append(out, doctor::gateway_findings(input.view->local, *input.snapshot));
   if (input.facts.captures) doctor::append(out, doctor::capture_findings(input.view->catalog));
   if (input.facts.redirects) doctor::append(out, doctor::balanced_capture_findings(input.view->catalog));
+  doctor::append(out, doctor::mixed_dialing_findings(input.view->catalog));
   doctor::append(out, doctor::older_caller_findings(input.view->catalog));
   doctor::test_reachability(input.network);
   doctor::append(out, doctor::peer_findings(*input.view, input.network, interface));

@@ -37,7 +37,8 @@ DeclaredAddresses declared_addresses(const model::Node& node, const model::Servi
   for (const model::ServicePort& port : instance.ports) out.ports.push_back(port.port);
   for (const model::UdpPort& port : model::udp_ports_of(instance)) out.udp_ports.insert(port.port);
   out.is_guarded = instance.exposure != model::Exposure::Open;
-  out.has_secondary = instance.exposure == model::Exposure::Mesh || model::has_dialed_directly(instance);
+  out.has_secondary = instance.exposure == model::Exposure::Mesh || model::has_dialed_directly(instance) ||
+                      model::is_declared_interchangeable(instance);
   return out;
 }
 

@@ -21,7 +21,7 @@ struct DeclaredAddresses {
   net::IpAddress registered{};
   std::set<net::IpAddress> tagged{};
   std::vector<std::uint16_t> ports{};
-  // Only if direct calls are refused, or the definition has dialed_directly. Otherwise they stay direct.
+  // Only if direct calls are refused, or the definition sets dialed_directly. Otherwise they stay direct.
   bool has_secondary = false;
   bool is_guarded = false;
   std::set<std::uint16_t> udp_ports{};

@@ -49,19 +49,59 @@ std::set<std::string> services_with_choice(const model::Catalog& catalog, bool d
   return services;
 }
 
+struct DialingByService {
+  std::map<std::string, std::set<std::string>> pinned;  // node names
+  std::map<std::string, std::set<std::string>> interchangeable;
+};
+
+DialingByService declared_dialing(const model::Catalog& catalog) {
+  DialingByService declared;
+  for (const std::string& id : nodes_with_changed_rows(catalog, {})) {
+    const model::NodeAddresses node = model::addresses_on(catalog, id);
+    for (const model::InstanceAddress& at : node.ports) {
+      if (at.dialed_directly) declared.pinned[at.service].emplace(catalog.node_name_of(id));
+      if (at.interchangeable) declared.interchangeable[at.service].emplace(catalog.node_name_of(id));
+    }
+  }
+  return declared;
+}
+
 }  // namespace
 
 Findings balanced_capture_findings(const model::Catalog& catalog) {
   std::set<std::string> services = services_with_choice(catalog, false);
-  std::erase_if(services,
-                [&](const auto& name) { return model::dialed_directly_entry(catalog, name).has_value(); });
+  const DialingByService declared = declared_dialing(catalog);
+  std::erase_if(services, [&](const auto& name) {
+    return declared.interchangeable.contains(name) || model::dialed_directly_entry(catalog, name).has_value();
+  });
   if (services.empty()) return {};
   return {
       warning({"services", "capture"},
               fmt::format("a captured connection to one instance's address can reach another instance of {}",
                           abbreviated_names(services)),
               "add 'dialed_directly: true' to their definitions; if the instances are interchangeable, set "
-              "'transparent_proxy: {dialed_directly: false}' in service-defaults or proxy-defaults")};
+              "it to false there, or set 'transparent_proxy: {dialed_directly: false}' in service-defaults "
+              "or proxy-defaults")};
+}
+
+Findings mixed_dialing_findings(const model::Catalog& catalog) {
+  const DialingByService declared = declared_dialing(catalog);
+  Findings findings;
+  for (const auto& [service, hosts] : declared.interchangeable) {
+    const std::string claim =
+        fmt::format("its instances are interchangeable according to {}", abbreviated_names(hosts));
+    if (const auto pinned = declared.pinned.find(service); pinned != declared.pinned.end())
+      findings.push_back(warning(
+          {"services", service},
+          fmt::format("{}, but pinned on {}", claim, abbreviated_names(pinned->second)),
+          "give 'dialed_directly' the same value on all hosts, or repeat 'meshctl adopt' with the same "
+          "choice of --interchangeable or --pinned"));
+    else if (model::dialed_directly_entry(catalog, service) == true)
+      findings.push_back(
+          warning({"services", service}, claim + ", but a config entry pins them",
+                  "set 'transparent_proxy: {dialed_directly: false}' in its service-defaults"));
+  }
+  return findings;
 }
 
 Findings older_caller_findings(const model::Catalog& catalog) {

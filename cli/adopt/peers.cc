@@ -11,7 +11,9 @@
 #include "base/schema/message_json.h"
 #include "cli/invocation.h"
 #include "cli/self.h"
+#include "model/catalog/address_index.h"
 #include "model/names.h"
+#include "model/service/port_ranges.h"
 #include "net/host/own_address.h"
 #include "net/mesh_range.h"
 #include "net/socket/sockets.h"
@@ -41,23 +43,6 @@ Status name_callers(Client& client, const Self& self, Sight& sight) {
   return {};
 }
 
-Result<std::vector<Registered>> instances_of(Client& client, const Self& self, const std::string& service) {
-  MESH_TRY(entries, client.get_json(fmt::format("/v1/health/service/{}?stale", url_escape(service))));
-  std::vector<Registered> all;
-  for (const JsonValue& entry : entries.items()) {
-    const JsonValue* node = entry.find("Node");
-    const JsonValue* instance = entry.find("Service");
-    if (node == nullptr || instance == nullptr) return error(Code::Internal, "the agent's response has no Service or Node");
-    Registered one;
-    MESH_TRY(read, from_json<model::ServiceInstance>(*instance));
-    one.instance = std::move(read);
-    one.address = one.instance.address.empty() ? cell(*node, "Address") : one.instance.address;
-    one.on_this_host = cell(*node, "Node") == self.node;
-    all.push_back(std::move(one));
-  }
-  return all;
-}
-
 void name_call(SeenCall& call, const std::string& service, std::uint16_t mesh_port, const Self& self) {
   call.service = service;
   call.mesh_name = fmt::format("{}.{}:{}", service, self.domain, mesh_port);
@@ -73,15 +58,19 @@ std::string address_filter(const std::vector<std::pair<SeenCall*, net::Address>>
   return terms.size() > kFilteredAddressesMax ? "" : "&filter=" + url_escape(fmt::format("{}", fmt::join(terms, " or ")));
 }
 
-Status name_calls(Client& client, const Self& self, Sight& sight) {
+enum class ServicesRead : std::uint8_t { AtAddresses, All };
+
+Status name_calls(Client& client, const Self& self, Sight& sight, ServicesRead scope) {
   std::vector<std::pair<SeenCall*, net::Address>> open;
   for (SeenCall& call : sight.calls) {
+    if (!call.service.empty()) continue;
     MESH_TRY(address, net::Address::parse(call.address));
+    if (scope == ServicesRead::All && address.ip.is_loopback()) continue;
     if (!net::is_mesh_address(address.ip)) open.emplace_back(&call, address);
     else if (const std::string service = service_at(address); !service.empty()) name_call(call, service, address.port, self);
   }
   if (open.empty()) return {};
-  MESH_TRY(services, client.get_json("/v1/catalog/services?stale&registered" + address_filter(open, self)));
+  MESH_TRY(services, client.get_json("/v1/catalog/services?stale&registered" + (scope == ServicesRead::All ? "" : address_filter(open, self))));
   const JsonMembers& names = services.members();
   for (std::size_t i = 0; i < names.size() && i < kServicesAskedMax; ++i) {
     MESH_TRY(instances, instances_of(client, self, names[i].first));
@@ -94,11 +83,32 @@ Status name_calls(Client& client, const Self& self, Sight& sight) {
 
 }  // namespace
 
+Result<std::vector<Registered>> instances_of(Client& client, const Self& self, const std::string& service) {
+  MESH_TRY(entries, client.get_json(fmt::format("/v1/health/service/{}?stale", url_escape(service))));
+  std::vector<Registered> all;
+  for (const JsonValue& entry : entries.items()) {
+    const JsonValue* node = entry.find("Node");
+    const JsonValue* instance = entry.find("Service");
+    if (node == nullptr || instance == nullptr) return error(Code::Internal, "the agent's response has no Service or Node");
+    Registered one;
+    MESH_TRY(read, from_json<model::ServiceInstance>(*instance));
+    one.instance = std::move(read);
+    one.address = one.instance.address.empty() ? cell(*node, "Address") : one.instance.address;
+    one.on_this_host = cell(*node, "Node") == self.node;
+    one.critical = std::ranges::any_of(entry.at("Checks").items(), [](const JsonValue& check) { return cell(check, "Status") == "critical"; });
+    all.push_back(std::move(one));
+  }
+  return all;
+}
+
 std::uint16_t mesh_port_for(const Registered& one, const net::Address& dialled) {
-  const bool there = dialled.ip.is_loopback() ? one.on_this_host : dialled.ip.to_string() == one.address;
+  const std::string ip = dialled.ip.to_string();
+  const auto has_ip = [&ip](const auto& tag) { return (model::is_secondary_tag(tag.first) || tag.first == model::kHostAddressTag) && tag.second.address == ip; };
+  if (dialled.ip.is_loopback() ? !one.on_this_host : ip != one.address && std::ranges::none_of(one.instance.tagged_addresses, has_ip)) return 0;
   const auto& ports = one.instance.ports;
   const auto port = std::find_if(ports.begin(), ports.end(), [&](const model::ServicePort& p) { return p.port == dialled.port; });
-  return there && port != ports.end() ? model::mesh_port_of(*port) : std::uint16_t{0};
+  if (port != ports.end()) return model::mesh_port_of(*port);
+  return !dialled.ip.is_loopback() && model::in_ranges(model::reported_ranges(one.instance), dialled.port) ? dialled.port : std::uint16_t{0};
 }
 
 void match_registrations(const std::vector<model::ServiceInstance>& local, const std::vector<model::ServiceDefinition>& in_files,
@@ -144,7 +154,12 @@ Status find_other_nodes(Client& client, const std::string& service, Sight& sight
 Status name_peers(Client& client, Sight& sight) {
   MESH_TRY(self, read_self(client));
   MESH_TRY_STATUS(name_callers(client, self, sight));
-  return name_calls(client, self, sight);
+  return name_calls(client, self, sight, ServicesRead::AtAddresses);
+}
+
+Status name_remaining_calls(Client& client, Sight& sight) {
+  MESH_TRY(self, read_self(client));
+  return name_calls(client, self, sight, ServicesRead::All);
 }
 
 }  // namespace mesh::cli

@@ -20,7 +20,7 @@ namespace {
 constexpr std::uint16_t kSocketMeshPort = 9000;  // customary for FastCGI and other application servers
 
 // Names are others' words, and root pastes what stands here into a shell.
-std::string shell_word(const std::string& text) {
+std::string quoted_word(const std::string& text) {
   const auto is_plain = [](char c) { return is_letter(c) || is_digit(c) || std::string_view("._/-").find(c) != std::string_view::npos; };
   if (!text.empty() && std::all_of(text.begin(), text.end(), is_plain)) return text;
   std::string quoted = "'";
@@ -112,7 +112,10 @@ std::string text_of_other_addresses(const Sight& sight, const SeenPort& main, co
   return out.empty() ? out : "    tagged_addresses:  # captured calls to these reach its main address; remove any that serves something else\n" + out;
 }
 
-std::string text_of_addresses(const Sight& sight, const PortChoice& choice) {
+// A client dials a negotiated port at the address of its first connection.
+bool has_negotiated_ports(const PortChoice& choice) { return !choice.negotiation.empty() || !choice.ranges.empty(); }
+
+std::string text_of_addresses(const Sight& sight, const PortChoice& choice, Dialing dialing) {
   const SeenPort& main = *choice.main;
   std::vector<const SeenPort*> ports = choice.tcp;
   ports.insert(ports.end(), choice.udp.begin(), choice.udp.end());
@@ -121,7 +124,10 @@ std::string text_of_addresses(const Sight& sight, const PortChoice& choice) {
     if (const net::IpAddress at = address_to_dial(main).ip; at != net::IpAddress::loopback()) out += fmt::format("    address: \"{}\"  # where it listens\n", at.to_string());
     out += text_of_other_addresses(sight, main, ports);
   }
-  out += "    dialed_directly: true  # a captured connection to this address reaches this instance, and no other\n";
+  if (dialing == Dialing::Interchangeable && !has_negotiated_ports(choice))
+    out += "    dialed_directly: false  # the instances are interchangeable, so a captured connection reaches any healthy one\n";
+  else
+    out += "    dialed_directly: true  # a captured connection to this address reaches this instance, and no other\n";
   if (is_on_loopback(main)) return out;
   if (std::ranges::any_of(ports, [](const SeenPort* port) { return port->on_device; }))
     out += "    preserve_client_ip: false  # it needs a socket that is not bound to an interface\n";
@@ -161,9 +167,9 @@ std::string text_of_socket(const SeenSocket* socket, const std::string& name) {
 
 // ---- warnings ----
 
-std::vector<std::string> warnings_of(const Sight& sight, const std::vector<PortChoice>& instances, const std::string& name) {
+std::vector<std::string> warnings_of(const Sight& sight, const std::vector<PortChoice>& instances, const std::string& name, Dialing dialing) {
   std::vector<std::string> all;
-  const std::string deny_first = fmt::format("Run \"meshctl intentions deny '*' {}\" first, and allow only trusted callers", shell_word(name));
+  const std::string deny_first = fmt::format("Run \"meshctl intentions deny '*' {}\" first, and allow only trusted callers", quoted_word(name));
   if (std::ranges::any_of(instances, [](const PortChoice& ports) { return is_on_loopback(*ports.main); }))
     all.push_back(fmt::format("{} listens only on loopback, so it may trust every client, and every caller from the mesh will look local. {}; "
                               "or set preserve_client_ip: true, and give the application address rules", sight.unit, deny_first));
@@ -190,7 +196,9 @@ std::vector<std::string> warnings_of(const Sight& sight, const std::vector<PortC
     all.push_back(fmt::format("a client of the agent's API has registered port {} as {}, so this file only adds settings to that service, and "
                               "gives {} its identity. To define a separate service, choose another name with --name",
                               instances.front().main->port, name, sight.unit));
-  if (!sight.other_nodes.empty())
+  if (dialing == Dialing::Interchangeable && std::ranges::any_of(instances, has_negotiated_ports))
+    all.push_back(fmt::format("captured connections stay with the instance that they dialed, because {} uses port ranges or negotiated ports", sight.unit));
+  if (!sight.other_nodes.empty() && dialing != Dialing::Interchangeable)
     all.push_back(fmt::format("{} already has instances on {}, and calls by name are balanced across all instances. Unless they are "
                               "interchangeable, choose another name with --name", name, fmt::join(sight.other_nodes, ", ")));
   for (std::string& warning : all) warning = printable(warning);
@@ -202,6 +210,8 @@ std::vector<std::string> warnings_of(const Sight& sight, const std::vector<PortC
 std::string text_of_process(const Sight& sight) {
   if (!model::stands_for_itself(sight.unit))
     return fmt::format("    # No 'process:': {} starts unrelated processes, which would all get this service's identity.\n", sight.unit);
+  if (!sight.cgroup.empty())
+    return fmt::format("    process: {{cgroup: {}}}  # the agent cannot find a unit in another slice before it runs\n", yaml_text("/" + sight.cgroup));
   const std::string below = sight.groups_below == 0 ? "" : fmt::format("  # includes the processes in its {} child cgroups", sight.groups_below);
   const std::string out = fmt::format("    process: {{unit: {}}}{}\n", yaml_text(sight.unit), below);
   if (is_template_unit(sight.unit) || sight.instances.size() < 2) return out;
@@ -267,20 +277,27 @@ std::string service_name_of(std::string_view unit) {
   return name;
 }
 
-std::string NeededIntention::command() const { return fmt::format("meshctl intentions allow {} {}", shell_word(source), shell_word(destination)); }
+std::string NeededIntention::command() const { return fmt::format("meshctl intentions allow {} {}", quoted_word(source), quoted_word(destination)); }
 
-Proposal propose(const Sight& sight, const std::string& name) {
+bool can_be_interchangeable(const Sight& sight) {
+  const std::vector<PortChoice> instances = ports_by_instance(sight);
+  return !std::ranges::all_of(instances, has_negotiated_ports);
+}
+
+Proposal propose(const Sight& sight, const std::string& name, Dialing dialing) {
   Proposal proposal;
   proposal.intentions = intentions_of(sight, name);
   const std::vector<PortChoice> instances = ports_by_instance(sight);
-  proposal.warnings = warnings_of(sight, instances, name);
+  proposal.warnings = warnings_of(sight, instances, name, dialing);
   std::string& yaml = proposal.yaml;
-  yaml = fmt::format("# {} as observed by 'meshctl adopt' for {}. To undo: remove this file and reload the agent.\n", sight.unit, format_duration(sight.watched));
+  const std::string origin = sight.idle ? fmt::format("was idle when 'meshctl adopt' ran; {} starts it", printable(sight.timer))
+                                        : fmt::format("as observed by 'meshctl adopt' for {}", format_duration(sight.watched));
+  yaml = fmt::format("# {} {}. To undo: remove this file and reload the agent.\n", sight.unit, origin);
   for (const std::string& warning : proposal.warnings) yaml += fmt::format("# Warning: {}.\n", warning);
   const std::string start = fmt::format("  - name: {}\n", yaml_text(name)) + text_of_process(sight);
   const bool registered = !sight.registered_as.empty();
-  const auto text_of_instance = [&sight, registered](const PortChoice& ports) {
-    return text_of_ports(ports, registered) + text_of_addresses(sight, ports) + (registered ? "" : text_of_check(ports));
+  const auto text_of_instance = [&sight, registered, dialing](const PortChoice& ports) {
+    return text_of_ports(ports, registered) + text_of_addresses(sight, ports, dialing) + (registered ? "" : text_of_check(ports));
   };
   yaml += (registered ? "service_settings:\n" : "services:\n") + start;
   yaml += instances.empty() ? text_of_socket(offered_socket(sight), name) : text_of_instance(instances.front());

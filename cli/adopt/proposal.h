@@ -2,6 +2,7 @@
 // thread.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,12 +22,18 @@ struct NeededIntention {
   [[nodiscard]] std::string command() const;
 };
 
+// Which instance a captured connection reaches. Only the operator knows whether another one will do.
+enum class Dialing : std::uint8_t { Pinned, Interchangeable };
+
+// Whether that choice has an effect on the unit's definition.
+[[nodiscard]] bool can_be_interchangeable(const Sight& sight);
+
 struct Proposal {
   std::string yaml;
   std::vector<NeededIntention> intentions;
   std::vector<std::string> warnings;  // also in the YAML, as comments
 };
 // name: of the service. REQUIRES Sight::registered_as to be empty, or one of its registrations.
-[[nodiscard]] Proposal propose(const Sight& sight, const std::string& name);
+[[nodiscard]] Proposal propose(const Sight& sight, const std::string& name, Dialing dialing = Dialing::Pinned);
 
 }  // namespace mesh::cli

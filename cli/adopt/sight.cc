@@ -26,7 +26,7 @@ bool stays_here(const net::SocketEntry& socket) {
   return !net::is_mesh_address(socket.remote.ip) && (socket.remote.ip.is_loopback() || socket.remote.ip == socket.local.ip);
 }
 
-bool is_agent(std::string_view unit) { return unit == "meshd.service" || unit == "meshd-server.service"; }
+bool is_agent(std::string_view unit) { return unit == "meshd.service" || unit == "meshd-server.service" || covers_unit("meshd-check@.service", unit); }
 
 bool would_accept(const net::SocketEntry& listener, const net::Address& dialled) {
   return listener.listening && listener.local.port == dialled.port && (listener.local.ip.is_any() || listener.local.ip == dialled.ip);
@@ -101,16 +101,28 @@ void SocketSorter::add(const std::vector<net::SocketEntry>& all, const std::vect
     if (!socket.listening && ports_.contains(socket.remote.port)) callers.emplace(socket.local, &socket);
   for (const net::SocketEntry& socket : all) {
     if (socket.listening || !own_.has(socket.facts)) continue;
-    if (!ports_.contains(socket.local.port)) add_call(socket, all);
-    // What the agent hands on comes from callers that the mesh knows better.
-    else if (const auto caller = callers.find(socket.remote); caller == callers.end() || !is_agent(unit_of(*caller->second)))
-      add_up_to(kSeenCallersMax, callers_, socket.remote.ip);
+    if (!ports_.contains(socket.local.port)) {
+      add_call(socket, all);
+    } else if (callers_.size() < kSeenCallersMax && !callers_.contains(socket.remote.ip)) {
+      const auto peer = callers.find(socket.remote);
+      if (is_caller(socket, peer == callers.end() ? nullptr : peer->second)) callers_.insert(socket.remote.ip);
+    }
   }
+}
+
+bool SocketSorter::is_caller(const net::SocketEntry& accepted, const net::SocketEntry* peer) const {
+  if (peer == nullptr) return !accepted.remote.ip.is_loopback() && accepted.remote.ip != accepted.local.ip && evidence_.is_remote(accepted);
+  const net::SocketFacts& owner = peer->facts;
+  if (owner.inode == 0 || own_.has(owner) || is_agent(unit_of(*peer))) return false;
+  const std::optional<SocketMaker>& agent = evidence_.agent;
+  return !agent || owner.cgroup_id.value_or(agent->cgroup) != agent->cgroup || owner.uid.value_or(agent->uid) != agent->uid;
 }
 
 void SocketSorter::add_call(const net::SocketEntry& socket, const std::vector<net::SocketEntry>& all) {
   const bool here = stays_here(socket);
-  if (calls_.contains(socket.remote) || (here && ports_.contains(socket.remote.port))) return;
+  const bool to_itself = here && ports_.contains(socket.remote.port);
+  if (to_itself && !socket.remote.ip.is_loopback()) own_address_ = socket.remote;
+  if (to_itself || calls_.contains(socket.remote)) return;
   const auto listener = std::find_if(all.begin(), all.end(), [&](const auto& one) { return would_accept(one, socket.remote); });
   add_up_to(kSeenCallsMax, calls_, std::pair(socket.remote, here && listener != all.end() ? unit_of(*listener) : std::string()));
 }
@@ -141,6 +153,7 @@ Sight SocketSorter::sight() const {
   }
   for (const auto& [address, unit] : calls_) sight.calls.push_back({.address = address.to_string(), .unit = unit});
   for (const net::IpAddress& address : callers_) sight.callers.push_back({.address = address.to_string()});
+  if (own_address_) sight.own_address = own_address_->to_string();
   return sight;
 }
 

@@ -3,8 +3,10 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <iosfwd>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -75,7 +77,11 @@ struct SeenRegistration {
   F(11, ListOf<SeenPort>, udp_ports, "UDPPorts", "by number", kOmitEmpty)                   \
   F(12, ListOf<std::uint32_t>, udp_source_ports, "UDPSourcePorts", "of unconnected sockets that probably only send", kOmitEmpty) \
   F(13, ListOf<SeenRegistration>, registrations, "Registrations", "", kOmitEmpty)           \
-  F(14, std::string, registered_as, "RegisteredAs", "the registration that the proposal gives settings to", kOmitEmpty)
+  F(14, std::string, registered_as, "RegisteredAs", "the registration that the proposal gives settings to", kOmitEmpty) \
+  F(15, std::string, own_address, "OwnAddress", "beyond loopback, at which it calls its own port", kOmitEmpty) \
+  F(16, std::string, timer, "Timer", "that starts it", kOmitEmpty)                          \
+  F(17, bool, idle, "Idle", "it is a timer's job, and was not running", kOmitEmpty)         \
+  F(18, std::string, cgroup, "Cgroup", "of a timer's job that has a slice of its own", kOmitEmpty)
 struct Sight {
   MESH_MESSAGE(Sight, MESH_SIGHT_FIELDS)
 };
@@ -98,6 +104,20 @@ struct UnitSockets {
 // The paths of the unit's listening stream sockets in the text of /proc/net/unix; at most kSeenSocketsMax.
 [[nodiscard]] std::set<std::string> unix_listeners_of(const UnitSockets& own, std::istream& table);
 
+// What the kernel records in the sockets of a process.
+struct SocketMaker {
+  std::uint32_t uid = 0;
+  std::uint64_t cgroup = 0;
+};
+
+// A connection counts as a caller only with evidence that the agent did not make it, for a health check or for a caller
+// in the mesh. A socket that has been closed has no owner, and soon disappears.
+struct CallerEvidence {
+  std::optional<SocketMaker> agent{};  // if its process is known; meshd's units are recognized by name too
+  // For an accepted socket whose peer is not in the list; see remote_peer.h.
+  std::function<bool(const net::SocketEntry&)> is_remote = [](const net::SocketEntry&) { return true; };
+};
+
 // The ports that the kernel gives to sockets that ask for none.
 struct EphemeralPorts {
   std::uint16_t first = 32768;
@@ -111,8 +131,8 @@ void resolve_devices(std::vector<net::SocketEntry>& sockets, const std::multimap
 class SocketSorter {
  public:
   // tree: outlives it.
-  SocketSorter(UnitSockets own, const net::CgroupTree& tree, EphemeralPorts ephemeral = {})
-      : own_(std::move(own)), tree_(tree), ephemeral_(ephemeral) {}
+  SocketSorter(UnitSockets own, const net::CgroupTree& tree, EphemeralPorts ephemeral = {}, CallerEvidence evidence = {})
+      : own_(std::move(own)), tree_(tree), ephemeral_(ephemeral), evidence_(std::move(evidence)) {}
   void add(const std::vector<net::SocketEntry>& all, const std::vector<net::SocketEntry>& udp = {});
   // With addresses, ports and units; the rest is for others to fill in.
   [[nodiscard]] Sight sight() const;
@@ -130,16 +150,20 @@ class SocketSorter {
   void add_listeners(const std::vector<net::SocketEntry>& all, Listeners& listeners);
   [[nodiscard]] SeenPort seen_port(std::uint16_t port, const Listener& listener) const;
   void add_call(const net::SocketEntry& socket, const std::vector<net::SocketEntry>& all);
+  // peer: the other end; null if it is not in the list.
+  [[nodiscard]] bool is_caller(const net::SocketEntry& accepted, const net::SocketEntry* peer) const;
   [[nodiscard]] std::string unit_of(const net::SocketEntry& socket) const;  // empty: none, or it is not known
 
   UnitSockets own_;
   const net::CgroupTree& tree_;
   EphemeralPorts ephemeral_;
+  CallerEvidence evidence_;
   std::size_t looks_ = 0;
   Listeners ports_;
   Listeners udp_ports_;
   std::map<net::Address, std::string> calls_;  // and the unit that listens there
   std::set<net::IpAddress> callers_;
+  std::optional<net::Address> own_address_;
 };
 
 }  // namespace mesh::cli

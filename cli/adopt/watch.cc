@@ -8,12 +8,15 @@
 #include <charconv>
 #include <filesystem>
 #include <fstream>
+#include <sstream>
 
 #include "base/clock.h"
 #include "base/near_miss.h"
 #include "base/text/time_text.h"
 #include "base/text/unit_name.h"
 #include "cli/adopt/port_speech.h"
+#include "cli/adopt/remote_peer.h"
+#include "cli/adopt/timer_job.h"
 #include "model/service/service.h"
 #include "net/host/own_address.h"
 #include "net/socket/unix_listener.h"
@@ -69,6 +72,27 @@ UnitSockets sockets_of(const net::CgroupTree& tree, const std::vector<std::uint6
   return own;
 }
 
+std::vector<std::uint64_t> cgroups_of_unit(const net::CgroupTree& tree, const std::string& unit) {
+  std::vector<std::uint64_t> ids;
+  for (const net::Cgroup* folder : tree.find_units(unit)) std::ranges::copy(tree.ids_of(*folder), std::back_inserter(ids));
+  return ids;
+}
+
+// Sockets get the last of the four users in the line "Uid:"; see proc(5).
+std::optional<SocketMaker> socket_maker_of(const std::string& root, const std::string& pid) {
+  const auto path = net::cgroup_path_of(pid);
+  struct stat folder {};
+  if (!path || stat((root + "/" + *path).c_str(), &folder) != 0) return std::nullopt;
+  std::ifstream status("/proc/" + pid + "/status");
+  for (std::string line; std::getline(status, line);) {
+    std::istringstream words(line);
+    std::string key;
+    std::uint32_t uid = 0;
+    if (words >> key && key == "Uid:" && words >> uid >> uid >> uid >> uid) return SocketMaker{.uid = uid, .cgroup = folder.st_ino};
+  }
+  return std::nullopt;
+}
+
 // Short connections are seen only if a look falls into them, so looks are many; they take a tenth of one CPU at most.
 Status look_for(Duration length, SocketSorter& sorter, UniqueFunction<void(Duration)>& pause) {
   MESH_TRY(sockets, net::SocketOwner::open());
@@ -114,6 +138,28 @@ void add_bridge_addresses(Sight& sight) {
     if (fs::exists(fmt::format("/sys/class/net/{}/bridge", address.interface), ignored)) sight.bridge_addresses.push_back(address.ip.to_string());
 }
 
+Result<Sight> watch_running(const net::CgroupTree& tree, const std::string& unit, WatchOptions& options) {
+  const std::vector<std::uint64_t> ids = cgroups_of_unit(tree, unit);
+  const UnitSockets own = sockets_of(tree, ids);
+  MESH_TRY(peers, RemotePeerTest::open());
+  CallerEvidence evidence;
+  if (options.agent) evidence.agent = socket_maker_of(tree.root(), std::to_string(*options.agent));
+  evidence.is_remote = [test = &peers](const net::SocketEntry& accepted) { return test->is_remote(accepted); };
+  SocketSorter sorter(own, tree, ephemeral_ports(), std::move(evidence));
+  if (options.on_start) options.on_start();
+  MESH_TRY_STATUS(look_for(options.length, sorter, options.pause));
+  Sight sight = sorter.sight();
+  sight.unit = unit;
+  sight.watched = options.length;
+  sight.groups_below = static_cast<std::uint32_t>(ids.size() - tree.find_units(unit).size());
+  if (const std::string pattern = template_of_unit(unit); !pattern.empty())
+    for (const net::Cgroup* folder : tree.find_units(pattern)) sight.instances.push_back(folder->unit);
+  add_unix_listeners(own, sight);
+  add_bridge_addresses(sight);
+  for (std::size_t i = 0; i < std::min(sight.ports.size(), model::kServicePortsMax); ++i) listen_to(sight.ports[i]);
+  return sight;
+}
+
 }  // namespace
 
 Result<std::string> find_unit(std::string_view wanted, std::span<const std::string> units) {
@@ -139,27 +185,56 @@ Result<Sight> watch_unit(WatchOptions options) {
   const auto root = net::CgroupTree::find_root();
   if (!root) return error(Code::Io, "cgroup v2 is required to identify units, but is not mounted on this host");
   const net::CgroupTree tree = net::CgroupTree::read(*root);
-  MESH_TRY(unit, find_unit(options.unit, units_in_tree(tree)));
-  const std::vector<const net::Cgroup*> folders = tree.find_units(unit);
-  std::vector<std::uint64_t> ids;
-  for (const net::Cgroup* folder : folders) std::ranges::copy(tree.ids_of(*folder), std::back_inserter(ids));
-  const UnitSockets own = sockets_of(tree, ids);
-  SocketSorter sorter(own, tree, ephemeral_ports());
-  MESH_TRY_STATUS(look_for(options.length, sorter, options.pause));
-  Sight sight = sorter.sight();
-  sight.unit = unit;
-  sight.watched = options.length;
-  sight.groups_below = static_cast<std::uint32_t>(ids.size() - folders.size());
-  if (const std::string pattern = template_of_unit(unit); !pattern.empty())
-    for (const net::Cgroup* folder : tree.find_units(pattern)) sight.instances.push_back(folder->unit);
-  add_unix_listeners(own, sight);
-  add_bridge_addresses(sight);
-  if (sight.ports.empty() && sight.udp_ports.empty() && sight.sockets.empty() && sight.calls.empty())
+  const auto job = find_timer_job(options.unit.ends_with(".timer") ? options.unit : unit_meant(options.unit));
+  Sight sight;
+  if (job && tree.find_unit(job->service) == nullptr) {
+    sight.unit = job->service;
+    sight.idle = true;
+  } else {
+    MESH_TRY(unit, find_unit(job ? job->service : options.unit, units_in_tree(tree)));
+    MESH_TRY(seen, watch_running(tree, unit, options));
+    sight = std::move(seen);
+  }
+  if (job) {
+    sight.timer = job->timer;
+    sight.cgroup = job->cgroup;
+  } else if (sight.ports.empty() && sight.udp_ports.empty() && sight.sockets.empty() && sight.calls.empty()) {
     return error(Code::NotFound, "{} neither listened on a port or Unix socket nor opened a connection for {}; observe "
-                                 "it under load and for longer, with --for 1m", unit,
+                                 "it under load and for longer, with --for 1m", sight.unit,
                  format_duration(options.length));
-  for (std::size_t i = 0; i < std::min(sight.ports.size(), model::kServicePortsMax); ++i) listen_to(sight.ports[i]);
+  }
   return sight;
+}
+
+std::optional<SocketMaker> process_of_unit(const std::string& unit) {
+  const auto root = net::CgroupTree::find_root();
+  if (!root) return std::nullopt;
+  const net::CgroupTree tree = net::CgroupTree::read(*root);
+  for (const std::uint64_t id : cgroups_of_unit(tree, unit)) {
+    std::ifstream processes(fmt::format("{}/{}/cgroup.procs", *root, tree.find(id)->path));
+    for (std::string pid; std::getline(processes, pid);)
+      if (const auto process = socket_maker_of(*root, pid)) return process;
+  }
+  return std::nullopt;
+}
+
+// The socket of a captured connection has a mesh address, so only direct connections match.
+Result<std::vector<std::string>> held_connections(const std::string& unit, const std::set<std::string>& addresses,
+                                                  UniqueFunction<void(Duration)> pause) {
+  constexpr Duration kPause = milliseconds(100);
+  const auto root = net::CgroupTree::find_root();
+  if (!root || addresses.empty()) return std::vector<std::string>();
+  const net::CgroupTree tree = net::CgroupTree::read(*root);
+  const UnitSockets own = sockets_of(tree, cgroups_of_unit(tree, unit));
+  MESH_TRY(sockets, net::SocketOwner::open());
+  for (Duration waited{};; waited += kPause) {
+    MESH_TRY(all, sockets.sockets());
+    std::set<std::string> held;
+    for (const net::SocketEntry& socket : all)
+      if (!socket.listening && own.inodes.contains(socket.facts.inode) && addresses.contains(socket.remote.to_string())) held.insert(socket.remote.to_string());
+    if (held.empty() || waited >= kHeldConnectionAge) return std::vector<std::string>(held.begin(), held.end());
+    pause(kPause);
+  }
 }
 
 }  // namespace mesh::cli

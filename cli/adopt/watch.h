@@ -2,6 +2,8 @@
 // reads other users' processes. Main thread; blocks.
 #pragma once
 
+#include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -29,8 +31,18 @@ struct WatchOptions {
   std::string unit;  // as the user wrote it
   Duration length = kWatchDefault;
   UniqueFunction<void(Duration)> pause;
+  std::optional<pid_t> agent{};
+  UniqueFunction<void()> on_start{};  // not called for an idle job; may be empty
 };
-// Errors: NotFound, no such unit runs, or it neither listens nor dials; Denied, not root; Io, no control groups (version 2) here.
+// A timer's job need not run. Errors: NotFound, no such unit runs, or it neither listens nor dials; Denied, not root; Io, no control groups (version 2) here.
 [[nodiscard]] Result<Sight> watch_unit(WatchOptions options);
+
+// One of the unit's processes. Nothing: it has none.
+[[nodiscard]] std::optional<SocketMaker> process_of_unit(const std::string& unit);
+
+inline constexpr Duration kHeldConnectionAge = seconds(2);
+// Those of the addresses to which the unit has a connection that is still open kHeldConnectionAge later.
+[[nodiscard]] Result<std::vector<std::string>> held_connections(const std::string& unit, const std::set<std::string>& addresses,
+                                                                UniqueFunction<void(Duration)> pause);
 
 }  // namespace mesh::cli

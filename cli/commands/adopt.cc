@@ -1,12 +1,18 @@
 // From a program that knows nothing of the mesh to a service of it, by one command.
+#include <fmt/ranges.h>
 #include <signal.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstdio>
+#include <set>
 
 #include "base/schema/message_json.h"
+#include "base/text/shell.h"
 #include "base/text/time_text.h"
+#include "base/text/unit_name.h"
+#include "cli/adopt/activation.h"
+#include "cli/adopt/capture_review.h"
 #include "cli/adopt/config_file.h"
 #include "cli/adopt/peers.h"
 #include "cli/adopt/proposal.h"
@@ -15,16 +21,12 @@
 #include "cli/config_files.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
-#include "cli/self.h"
 #include "model/config/config.h"
 #include "model/names.h"
 #include "model/service/shared_unit.h"
 
 namespace mesh::cli {
 namespace {
-
-constexpr Duration kTakenWait = seconds(15);
-constexpr Duration kLookEvery = milliseconds(100);
 
 void tell(const std::string& text) { std::fputs(text.c_str(), stderr); }
 
@@ -35,29 +37,20 @@ Result<Duration> length_of(const Invocation& run) {
   return error(Code::Invalid, "--for: '{}' is not a valid duration; use a value such as 10s or 5m, at most {}", run.flag("for"), format_duration(kWatchMax));
 }
 
-Result<bool> is_in_catalog(Client& client, const std::string& name) {
-  MESH_TRY(self, read_self(client));
-  MESH_TRY(instances, client.get_json("/v1/catalog/service/" + url_escape(name)));
-  for (const JsonValue& one : instances.items())
-    if (cell(one, "ServiceID") == name && cell(one, "Node") == self.node) return true;
-  return false;
+Status check_adopt_flags(const Invocation& run) {
+  if (run.has("interchangeable") && run.has("pinned")) return error(Code::Invalid, "--interchangeable and --pinned are mutually exclusive; specify only one");
+  if (run.has("capture") && !run.has("apply")) return error(Code::Invalid, "--capture needs --apply");
+  return {};
 }
 
-Result<bool> has_settings(Client& client, const Sight& sight) {
-  MESH_TRY(local, local_instances(client));
-  return std::ranges::any_of(local, [&sight](const model::ServiceInstance& one) {
-    return one.name == sight.registered_as && (one.process->unit == sight.unit || !model::stands_for_itself(sight.unit));
-  });
-}
-
-Status wait_until_taken(Client& client, const Sight& sight, const std::string& name) {
-  for (Duration waited{}; waited < kTakenWait; waited += kLookEvery) {
-    const auto taken = sight.registered_as.empty() ? is_in_catalog(client, name) : has_settings(client, sight);
-    if (taken.ok() && *taken) return {};
-    client.pause(kLookEvery);
-  }
-  return error(Code::Timeout, "the agent has read the file, but {} {} after {}; check the agent log ('journalctl -u meshd')", name,
-               sight.registered_as.empty() ? "is not in the catalog" : "lacks its settings", format_duration(kTakenWait));
+Result<Dialing> dialing_of(const Invocation& run, const Sight& sight, const std::string& name) {
+  if (run.has("interchangeable")) return Dialing::Interchangeable;
+  if (run.has("pinned") || !run.has("apply") || !can_prompt(run) || !can_be_interchangeable(sight)) return Dialing::Pinned;
+  const Status answer = confirm(run, fmt::format("May a caller that dials this host reach any other instance of {} instead? That suits identical web\n"
+                                                 "servers, which can then be drained. It does not suit databases, caches or brokers.\n"
+                                                 "Are the instances interchangeable?", name));
+  if (!answer.ok() && answer.error().code != Code::Cancelled) return answer.error();
+  return answer.ok() ? Dialing::Interchangeable : Dialing::Pinned;
 }
 
 // Those that the rules in force do not allow.
@@ -74,6 +67,9 @@ Result<std::vector<NeededIntention>> still_needed(Client& client, const std::vec
 struct Applied {
   std::string path;
   std::vector<NeededIntention> intentions;
+  CaptureReview review{};
+  bool captured = false;
+  std::vector<std::string> held{};  // addresses of direct connections that are older than the capture
 };
 
 Result<Applied> adopt_all(Invocation& run, const Sight& sight, const std::string& name, const Proposal& proposal) {
@@ -84,18 +80,87 @@ Result<Applied> adopt_all(Invocation& run, const Sight& sight, const std::string
   MESH_TRY(path, write_config_file(sources, name, proposal.yaml));
   MESH_TRY(agent, client->agent_process().context("wrote {}, but cannot reload the agent", path));  // asked now: it may have been restarted since
   if (kill(agent, SIGHUP) != 0) return io_error(fmt::format("wrote {}, but cannot reload the agent (pid {})", path, agent), errno);
-  MESH_TRY_STATUS(wait_until_taken(*client, sight, name));
+  MESH_TRY_STATUS(wait_until_registered(*client, sight, name).context("wrote {}", path));
   MESH_TRY(left, still_needed(*client, proposal.intentions));
-  return Applied{path, std::move(left)};
+  return Applied{.path = path, .intentions = std::move(left)};
 }
 
-std::string text_of(const Sight& sight, const std::string& name, const Applied& applied) {
-  std::string out = sight.registered_as.empty()
-                        ? fmt::format("{} is in the catalog, defined in {}; it receives traffic once its checks pass, within 10 s\n", name, applied.path)
-                        : fmt::format("{} registers itself, and now has the settings in {}\n", name, applied.path);
+struct UnitCapture {
+  bool stored = false;
+  std::string trouble{};  // why it is not in effect; a timer's job need not run
+};
+
+Result<UnitCapture> capture_of_unit(Invocation& run, const Sight& sight) {
+  MESH_TRY(text, run_capture_verb(run, {"capture", "status", "--json"}));
+  MESH_TRY(status, parse_json(text).context("while reading the output of meshd-steer"));
+  for (const JsonValue& one : status.at("Captures").items()) {
+    if (cell(one, "Target") != sight.unit) continue;
+    if (cell(status, "InForce") != "true") return UnitCapture{.stored = true, .trouble = "meshd-steer is not enforcing it"};
+    return UnitCapture{.stored = true, .trouble = sight.timer.empty() ? cell(one, "WaitsFor") : ""};
+  }
+  return UnitCapture{.stored = false, .trouble = "meshd-steer does not list it"};
+}
+
+Status capture_adopted(Invocation& run, const Sight& sight, const std::string& name, Applied& applied) {
+  MESH_TRY(client, run.client());
+  MESH_TRY(before, capture_of_unit(run, sight));
+  applied.captured = before.stored;
+  MESH_TRY(facts, read_capture_facts(*client, sight, name));
+  applied.review = review_capture(sight, name, facts);
+  if (!applied.review.blockers.empty())
+    return error(Code::Precondition, "calls could fail:\n  {}\nThen repeat this command", fmt::join(applied.review.blockers, "\n  "));
+  print_warnings(applied.review.warnings);
+  const bool others_deny = std::ranges::any_of(applied.review.denying, [&name](const std::string& one) { return !model::same_name(one, name); });
+  if (others_deny && !before.stored) MESH_TRY_STATUS(confirm_on_terminal(run, fmt::format("Capture {} anyway?", sight.unit)));
+  MESH_TRY_STATUS(wait_for_identity(*client, sight, name));
+  if (!before.stored) MESH_TRY_STATUS(run_capture_verb(run, {"capture", "on", sight.unit}));
+  applied.captured = true;
+  MESH_TRY(after, capture_of_unit(run, sight));
+  if (!after.trouble.empty()) return error(Code::Precondition, "the capture is not in effect: {}; see 'meshctl doctor'", after.trouble);
+  std::set<std::string> addresses;
+  if (!sight.own_address.empty()) addresses.insert(sight.own_address);
+  for (const SeenCall& call : sight.calls)
+    if (!call.service.empty() && is_affected_by_capture(call)) addresses.insert(call.address);
+  MESH_TRY(held, held_connections(sight.unit, addresses, [client](Duration pause) { client->pause(pause); }));
+  applied.held = std::move(held);
+  return {};
+}
+
+std::string text_of_capture(const Sight& sight, const Applied& applied) {
+  if (sight.idle) return fmt::format("{} is captured from its next start\n", sight.unit);
+  const std::string out = fmt::format("{} is captured: its new connections to registered services go through the mesh\n", sight.unit);
+  if (applied.held.empty() || !sight.timer.empty()) return out;
+  const std::string units = is_template_unit(sight.unit) ? sight.unit.substr(0, sight.unit.find('@')) + "@*.service" : sight.unit;
+  return out + fmt::format("Restart it, because its open connections to {} stay outside the mesh: systemctl restart {}\n",
+                           fmt::join(applied.held, ", "), shell_word(units));
+}
+
+std::string next_step_after_adoption(const Sight& sight, const std::string& name, const Applied& applied) {
+  if (!sight.ports.empty() || !sight.udp_ports.empty())
+    return fmt::format("Next: 'meshctl protect --observe {0}' records its callers, and 'meshctl protect {0}' then admits only those\n", name);
+  if (applied.captured) return "Next: 'meshctl protect SERVICE' for each service that it calls\n";
+  return "Next: 'meshctl protect --observe SERVICE' for each service that it calls, then repeat this command with --capture\n";
+}
+
+std::string text_of(const Sight& sight, const std::string& name, const Applied& applied, bool complete) {
+  const bool is_client = sight.ports.empty() && sight.udp_ports.empty() && sight.sockets.empty();
+  std::string out = !sight.registered_as.empty() ? fmt::format("{} registers itself, and now has the settings in {}\n", name, applied.path)
+                    : is_client                  ? fmt::format("{} is in the catalog as a client only, defined in {}\n", name, applied.path)
+                                : fmt::format("{} is in the catalog, defined in {}; it receives traffic once its checks pass, within 10 s\n", name, applied.path);
   if (!applied.intentions.empty()) out += "Not allowed yet:\n";
   for (const NeededIntention& one : applied.intentions) out += fmt::format("  {}  # {}\n", one.command(), one.why);
-  return out + fmt::format("To undo: rm {}; systemctl reload meshd (on a server: meshd-server)\n", applied.path);
+  if (complete && applied.captured) out += text_of_capture(sight, applied);
+  if (complete) out += next_step_after_adoption(sight, name, applied);
+  const std::string release = applied.captured ? fmt::format("meshctl capture off {}; ", shell_word(sight.unit)) : "";
+  return out + fmt::format("To undo: {}rm {}; systemctl reload meshd (on a server: meshd-server)\n", release, applied.path);
+}
+
+JsonValue json_of_capture(const Applied& applied) {
+  return JsonValue(JsonMembers{{"Captured", JsonValue(applied.captured)},
+                               {"Blockers", json_list(applied.review.blockers)},
+                               {"DenyingServices", json_list(applied.review.denying)},
+                               {"Warnings", json_list(applied.review.warnings)},
+                               {"HeldConnections", json_list(applied.held)}});
 }
 
 Result<JsonValue> json_of(const Sight& sight, const std::string& name, const Proposal& proposal) {
@@ -127,10 +192,16 @@ Status find_registrations(const Invocation& run, Client& client, Sight& sight) {
 Result<Sight> look(Invocation& run) {
   MESH_TRY(length, length_of(run));
   MESH_TRY(client, run.client());
-  if (run.has("apply")) MESH_TRY_STATUS(client->agent_process());  // before anybody waits
-  if (!run.json()) tell(fmt::format("watching {} for {}\n", run.argument(0), format_duration(length)));
-  MESH_TRY(sight, watch_unit({.unit = run.argument(0), .length = length, .pause = [client](Duration pause) { client->pause(pause); }}));
+  const Result<pid_t> agent = client->agent_process();
+  if (run.has("apply") && !agent.ok()) return agent.error();  // before anybody waits
+  WatchOptions options{.unit = run.argument(0), .length = length, .pause = [client](Duration pause) { client->pause(pause); }};
+  if (agent.ok()) options.agent = *agent;
+  if (!run.json()) options.on_start = [&run, length] { tell(fmt::format("watching {} for {}\n", run.argument(0), format_duration(length))); };
+  MESH_TRY(sight, watch_unit(std::move(options)));
+  if (run.has("capture") && !model::stands_for_itself(sight.unit))
+    return error(Code::Invalid, "--capture: {} starts unrelated processes, so it cannot have a service's identity; run the application in a dedicated unit", sight.unit);
   Status named = name_peers(*client, sight);
+  if (named.ok() && run.has("capture")) named = name_remaining_calls(*client, sight);
   if (named.ok()) named = find_registrations(run, *client, sight);
   if (const std::string name = name_for(run, sight); named.ok() && sight.registered_as.empty() && model::is_dns_label(name))
     named = find_other_nodes(*client, name, sight);
@@ -140,25 +211,32 @@ Result<Sight> look(Invocation& run) {
 }
 
 Status adopt(Invocation& run) {
+  MESH_TRY_STATUS(check_adopt_flags(run));
   MESH_TRY(sight, look(run));
   const std::string name = name_for(run, sight);
-  Proposal proposal = propose(sight, name);
-  if (const auto read = model::read_service_file(proposal.yaml, "the proposal"); !read.ok() && sight.registered_as.empty())
+  if (const auto read = model::read_service_file(propose(sight, name).yaml, "the proposal"); !read.ok() && sight.registered_as.empty())
     return Status(read.error()).context("'{}' is not a valid service name; choose one with --name", name);
+  MESH_TRY(client, run.client());
+  if (run.has("apply")) MESH_TRY_STATUS(check_host_may_register(*client, name));
+  MESH_TRY(dialing, dialing_of(run, sight, name));
+  Proposal proposal = propose(sight, name, dialing);
   std::string text = proposal.yaml;
+  JsonValue capture_json;
+  Status outcome;
   if (run.has("apply")) {
     if (run.has("yes")) print_warnings(proposal.warnings);  // otherwise the prompt shows them
     MESH_TRY(applied, adopt_all(run, sight, name, proposal));
-    text = text_of(sight, name, applied);
+    if (run.has("capture")) outcome = capture_adopted(run, sight, name, applied);
+    if (!outcome.ok())
+      outcome = outcome.error().reworded("{} is adopted{} {}", name, applied.captured ? ", but" : fmt::format(", but {} was not captured:", sight.unit),
+                                         outcome.error().code == Code::Cancelled ? "it was declined" : outcome.error().message);
+    text = text_of(sight, name, applied, outcome.ok());
+    capture_json = json_of_capture(applied);
     proposal.intentions = std::move(applied.intentions);
   }
-  if (run.json()) {
-    MESH_TRY(json, json_of(sight, name, proposal));
-    run.print_json(json);
-  } else {
-    run.print(text);
-  }
-  return {};
+  MESH_TRY(json, json_of(sight, name, proposal));
+  run.show(run.has("capture") ? json_with(json, "Capture", std::move(capture_json)) : json, text);
+  return outcome;
 }
 
 }  // namespace
@@ -172,17 +250,25 @@ std::vector<Command> adopt_commands() {
                       "itself, the file has only service_settings. Requires root. Common HTTP ports get\n"
                       "one 'HEAD /' request; other ports and sockets get no connection.\n\n"
                       "--apply writes the file and reloads the agent. It never overwrites a file that\n"
-                      "was edited by hand. To undo, remove the file and reload the agent. See\n"
-                      "docs/onboarding.md.",
-           .arguments = {{.name = "UNIT", .help = "a running unit or template, such as nginx, postgresql@15-main or worker@.service"}},
-           .flags = {{.name = "for", .value = "TIME", .help = "observation time; increase it to catch rare connections (default: 5s)"},
+                      "was edited by hand. To undo, remove the file and reload the agent.\n\n"
+                      "--capture then captures the unit, once its identity is in effect. Each call that\n"
+                      "was seen, or is in the record of callers, must be allowed or audited. Otherwise\n"
+                      "the unit is only adopted, and the command says what is missing and fails. It\n"
+                      "also names the other services that would deny the unit.\n\n"
+                      "A timer's idle job becomes a service without ports. See docs/onboarding.md.",
+           .arguments = {{.name = "UNIT", .help = "a running unit, a template or a timer, such as nginx, worker@.service or report.timer"}},
+           .flags = with_capture_flags({{.name = "for", .value = "TIME", .help = "observation time; increase it to catch rare connections (default: 5s)"},
                      {.name = "name", .value = "NAME", .help = "service name (default: derived from the unit name)"},
                      {.name = "apply", .help = "write the file and reload the agent"},
+                     {.name = "capture", .help = "with --apply, also route the unit's calls through the mesh"},
+                     {.name = "interchangeable", .help = "a captured call to this host may reach any healthy instance"},
+                     {.name = "pinned", .help = "a captured call to this host reaches only this instance (default, unless prompted)"},
                      {.name = "yes", .help = "do not prompt for confirmation"},
                      {.name = "config", .value = "FILE", .help = "configuration file (default: /etc/meshd/meshd.yaml)"},
-                     {.name = "conf-dir", .value = "DIR", .help = "directory for the new file (default: /etc/meshd/conf.d)"}},
+                     {.name = "conf-dir", .value = "DIR", .help = "directory for the new file (default: /etc/meshd/conf.d)"}}),
            .examples = {{"meshctl adopt nginx", "print the proposed definition"},
-                        {"meshctl adopt nginx --for 1m --apply", "observe for a minute, then prompt and register the service"}},
+                        {"meshctl adopt nginx --for 1m --apply", "observe for a minute, then prompt and register the service"},
+                        {"meshctl adopt apache2 --name wiki --interchangeable --capture --apply", "register one of several web servers, and capture its calls"}},
            .run = adopt}};
 }
 

@@ -28,9 +28,7 @@ std::vector<Flag> with_places(std::vector<Flag> own) {
 // What meshd-steer prints.
 Result<std::string> ask_steer(Invocation& run, std::vector<std::string> words) {
   if (run.argument_count() != 0) words.push_back(run.argument(0));
-  for (const Flag& flag : capture_flags())
-    if (run.has(flag.name)) words.insert(words.end(), {fmt::format("--{}", flag.name), run.flag(flag.name)});
-  return run_steer(run, words);
+  return run_capture_verb(run, std::move(words));
 }
 
 // Tells by meshd-steer's words what was done.
@@ -65,14 +63,24 @@ Status egress_status(Invocation& run) { return show_capture(run, "egress"); }
 
 }  // namespace
 
+std::vector<Flag> with_capture_flags(std::vector<Flag> own) { return with_places(std::move(own)); }
+
+Result<std::string> run_capture_verb(Invocation& run, std::vector<std::string> words) {
+  for (const Flag& flag : capture_flags())
+    if (run.has(flag.name)) words.insert(words.end(), {fmt::format("--{}", flag.name), run.flag(flag.name)});
+  return run_steer(run, words);
+}
+
 std::vector<Command> capture_commands() {
   return {{.path = "capture on",
            .summary = "Enable transparent capture for an application",
            .details = "Routes the target's TCP and UDP traffic to registered service addresses through the\n"
                       "mesh, where intentions apply. Use it for applications with hard-coded addresses;\n"
-                      "they need no changes and still see the original peer address. Applies to new\n"
-                      "connections and persists across reboots. Requires root, and BPF or nftables. You\n"
-                      "can also edit /etc/meshd/capture. See docs/enforcement.md.",
+                      "they need no changes and still see the original peer address. It persists across\n"
+                      "reboots, but applies only to new connections. The command lists the direct\n"
+                      "connections that the target still holds; restart it to move them into the mesh.\n"
+                      "Requires root, and BPF or nftables. You can also edit /etc/meshd/capture. See\n"
+                      "docs/enforcement.md.",
            .arguments = {target()},
            .flags = with_places({{.name = "except", .value = "NETWORK", .help = "never capture connections to this network, for any target; repeatable", .repeated = true}}),
            .examples = {{"meshctl capture on legacy.service", "route the unit's new connections to services through the mesh"},

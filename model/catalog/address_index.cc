@@ -85,8 +85,10 @@ NodeAddresses addresses_on(const Catalog& catalog, std::string_view node_id) {
                             : instance->address.empty() && !nomad_allocation_of(instance->id).empty();
     if (address == node->address && !yields) address.clear();
     const bool direct = has_dialed_directly(*instance);
-    for (const ServicePort& port : instance->ports)
+    for (const ServicePort& port : instance->ports) {
       out.ports.push_back({fold_name(instance->name), address, port.port, port.name, direct});
+      out.ports.back().interchangeable = is_declared_interchangeable(*instance);
+    }
     for (InstanceAddress& one : secondary_addresses(*instance)) out.secondary.push_back(std::move(one));
     for (const UdpPort& port : udp_ports_of(*instance))
       out.udp.push_back({fold_name(instance->name), address, port.port, {}, direct, port.mesh_port});

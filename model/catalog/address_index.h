@@ -13,7 +13,8 @@ namespace mesh::model {
   F(5, bool, dialed_directly, "DialedDirectly", "by the instance's definition", kOmitEmpty) \
   F(6, std::uint16_t, mesh_port, "MeshPort", "of a UDP port", kOmitEmpty)                   \
   F(7, std::uint16_t, last_port, "LastPort", "of a range", kOmitEmpty)                      \
-  F(8, std::string, instance, "Instance", "the ID of a range's instance", kOmitEmpty)
+  F(8, std::string, instance, "Instance", "the ID of a range's instance", kOmitEmpty)       \
+  F(9, bool, interchangeable, "Interchangeable", "by the instance's definition", kOmitEmpty)
 struct InstanceAddress {
   MESH_MESSAGE(InstanceAddress, MESH_INSTANCE_ADDRESS_FIELDS)
 };
@@ -44,6 +45,11 @@ inline constexpr std::string_view kSecondaryAddressTag = "meshd_secondary_";
 // Whether its definition has dialed_directly. A config entry can set that too; see route_chain.h.
 [[nodiscard]] inline bool has_dialed_directly(const ServiceInstance& instance) {
   return !instance.tagged_addresses.empty() && instance.tagged_addresses.contains(kDialedDirectlyTag);
+}
+
+// Whether its definition has `dialed_directly: false`.
+[[nodiscard]] inline bool is_declared_interchangeable(const ServiceInstance& instance) {
+  return !has_dialed_directly(instance) && instance.tagged_addresses.contains(kInterchangeableTag);
 }
 
 // Whether `address` is the node's name, NODE.node.DOMAIN or NODE.node.DATACENTER.DOMAIN.

@@ -468,7 +468,9 @@ ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& n
   add_udp_tags(definition, instance);
   // A client dials a negotiated port at the address of its first connection.
   const bool negotiates = definition.netns.empty() && (definition.all_listeners || !definition.port_ranges.empty());
-  if (definition.dialed_directly || negotiates) instance.tagged_addresses[kDialedDirectlyTag] = {.address = instance.address, .port = instance.port};
+  const bool pinned = definition.dialed_directly.value_or(false) || negotiates;
+  if (pinned || definition.dialed_directly.has_value())
+    instance.tagged_addresses[pinned ? kDialedDirectlyTag : kInterchangeableTag] = {.address = instance.address, .port = instance.port};
   return instance;
 }
 

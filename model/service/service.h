@@ -289,7 +289,7 @@ MESH_ENUM(ServiceKind, std::uint8_t, MESH_SERVICE_KIND_VALUES)
   MESH_SERVICE_MORE_FIELDS(F, Inline) \
   F(130, std::uint16_t, direct_port, "DirectPort", "mutual TLS port that leads to the main port; 0: none", kOmitEmpty) \
   F(140, std::string, netns, "Netns", "path of its network namespace; configuration files only", kOmitEmpty | kSecurity) \
-  F(150, bool, dialed_directly, "DialedDirectly", "captured connections to its address reach this instance and are not balanced", kOmitEmpty) \
+  F(150, std::optional<bool>, dialed_directly, "DialedDirectly", "true: captured connections to its address reach this instance and are not balanced; false: the instances are interchangeable", kOmitEmpty) \
   F(151, ExposureScope, exposure_scope, "ExposureScope", "service: exposure spares other applications on the same port at other addresses", kOmitEmpty) \
   F(160, std::string, socket_path, "SocketPath", "Unix socket that replaces the main port, which then exists only at the mesh address", kOmitEmpty | kFilesOnly) \
   F(165, std::optional<bool>, preserve_client_ip, "PreserveClientIP", "its application sees the addresses of its clients; default: as in service-defaults or proxy-defaults", kOmitEmpty | kSecurity) \
@@ -379,6 +379,8 @@ void trim_for_catalog(ServiceProxy& proxy);
 // The tagged address that marks an instance with dialed_directly. Released servers and agents preserve tagged addresses, so
 // this needs no command level.
 inline constexpr const char* kDialedDirectlyTag = "meshd_dialed_directly";
+// The same for `dialed_directly: false`, which states that balancing is intended.
+inline constexpr const char* kInterchangeableTag = "meshd_interchangeable";
 
 // The name of the main port when nobody gives one.
 inline constexpr std::string_view kMainPort = "main";

@@ -225,7 +225,7 @@ TEST_CASE("overrides and secondary addresses are written as lines that a release
     EXPECT_FALSE(parse_registered(line).ok());
 }
 
-RowChange redis(const model::NodeId& on, bool dialed_directly) {
+RowChange redis(const model::NodeId& on, std::optional<bool> dialed_directly) {
   model::ServiceDefinition made;
   made.name = "redis";
   made.port = 6379;
@@ -243,7 +243,7 @@ RowChange redis_defaults(bool dialed_directly) {
 
 TEST_CASE("a definition's dialed_directly applies to its own address, and doctor names services without it") {
   World world;
-  world.apply({node(kOne, "10.0.0.1"), node(kTwo, "10.0.0.2"), redis(kOne, false), name("redis", "127.128.1.5", {6379})});
+  world.apply({node(kOne, "10.0.0.1"), node(kTwo, "10.0.0.2"), redis(kOne, std::nullopt), name("redis", "127.128.1.5", {6379})});
   EXPECT(doctor::balanced_capture_findings(world.catalog).empty());
   world.apply({redis(kTwo, true)});
   const net::Address service = *net::Address::parse("127.128.1.5:6379");
@@ -252,9 +252,21 @@ TEST_CASE("a definition's dialed_directly applies to its own address, and doctor
   EXPECT(doctor::balanced_capture_findings(world.catalog).at(0).what.ends_with("another instance of redis"));
   world.apply({redis(kOne, true)});
   EXPECT(doctor::balanced_capture_findings(world.catalog).empty());
-  world.apply({redis(kOne, false), redis_defaults(false)});
+  world.apply({redis(kOne, std::nullopt), redis_defaults(false)});
   EXPECT(doctor::balanced_capture_findings(world.catalog).empty());
   EXPECT(world.feed.addresses().at(1).mesh != service);
+}
+
+TEST_CASE("doctor accepts interchangeable instances, and warns if they disagree") {
+  World world;
+  world.apply({node(kOne, "10.0.0.1"), node(kTwo, "10.0.0.2"), redis(kOne, false), redis(kTwo, false), name("redis", "127.128.1.5", {6379})});
+  EXPECT(doctor::balanced_capture_findings(world.catalog).empty());
+  EXPECT(doctor::mixed_dialing_findings(world.catalog).empty());
+  world.apply({redis(kTwo, true)});
+  EXPECT(doctor::balanced_capture_findings(world.catalog).empty());
+  EXPECT(doctor::mixed_dialing_findings(world.catalog).at(0).what.ends_with("according to host-10.0.0.1, but pinned on host-10.0.0.2"));
+  world.apply({redis(kTwo, false), redis_defaults(true)});
+  EXPECT(doctor::mixed_dialing_findings(world.catalog).at(0).what.ends_with("a config entry pins them"));
 }
 
 TEST_CASE("doctor names released agents, which know dialed_directly only from config entries") {

@@ -302,7 +302,7 @@ TEST_CASE("a program that listens at one address only is dialled there") {
 TEST_CASE("an application beyond loopback gets its callers' addresses, and one on loopback a warning") {
   const Proposal open = propose(sight_of({port(5432)}), "db");
   EXPECT((definition_of(open).preserve_client_ip == true));
-  EXPECT(definition_of(open).dialed_directly);
+  EXPECT(definition_of(open).dialed_directly == true);
   EXPECT_EQ(definition_of(open).exposure_scope, model::ExposureScope::Host);
   EXPECT(open.warnings.empty());
   const Proposal local = propose(sight_of({port(5432, {"127.0.0.1", "::1"})}), "db");
