@@ -1,5 +1,6 @@
 #include "daemon/steering_service.h"
 
+#include <algorithm>
 #include <filesystem>
 
 #include "agent/state/local_config.h"
@@ -45,12 +46,32 @@ SteeringService::SteeringService(net::Loop& loop, MetricRegistry& metrics, const
 }
 
 void SteeringService::reload(const model::Config& config) {
-  closed_services_ = config.services;
-  closed_settings_ = config.service_settings;
-  for (auto* list : {&closed_services_, &closed_settings_})
-    std::erase_if(*list, [](const auto& one) { return one.exposure == model::Exposure::Open; });
-  registered_.configure(agent::guarded_services(closed_services_, closed_settings_, *found_),
-                        !closed_settings_.empty());
+  declared_ = {config.services, config.service_settings};
+  (void)protect_declared();
+  configure_guards();
+}
+
+void SteeringService::on_view(const agent::AgentViewPtr& view) {
+  const agent::ProtectionsPtr& protections = view->local.protections();
+  if (protections == protections_) return;
+  protections_ = protections;
+  if (protect_declared()) configure_guards();
+}
+
+// Returns whether guarded_ has changed. Open services stay in it, since they keep their ports out of ranges.
+bool SteeringService::protect_declared() {
+  const auto is_open = [](const auto& one) { return one.exposure == model::Exposure::Open; };
+  agent::DeclaredServices next = agent::with_protections(declared_, *protections_);
+  std::erase_if(next.settings, is_open);
+  if (next.settings.empty() && std::ranges::all_of(next.services, is_open)) next = {};
+  const bool changed = next.services != guarded_.services || next.settings != guarded_.settings;
+  guarded_ = std::move(next);
+  return changed;
+}
+
+void SteeringService::configure_guards() {
+  registered_.configure(agent::guarded_services(guarded_.services, guarded_.settings, *found_),
+                        !guarded_.settings.empty());
 }
 
 void SteeringService::set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found) {
@@ -58,8 +79,8 @@ void SteeringService::set_found_addresses(const std::shared_ptr<const agent::Add
   if (before == found) return;
   registered_.set_found_addresses(found);
   // Configuring ends the writer's wait for the first addresses, so only a change may do it.
-  const auto guarded = agent::guarded_services(closed_services_, closed_settings_, *found);
-  if (guarded != agent::guarded_services(closed_services_, closed_settings_, *before))
+  const auto guarded = agent::guarded_services(guarded_.services, guarded_.settings, *found);
+  if (guarded != agent::guarded_services(guarded_.services, guarded_.settings, *before))
     registered_.configure(guarded);
 }
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "agent/callers/datagram_queue.h"
+#include "agent/capture/protected_exposure.h"
 #include "agent/capture/registered_writer.h"
 #include "agent/dns/server.h"
 #include "agent/doctor/facts.h"
@@ -25,6 +26,8 @@ class SteeringService final : public agent::SnapshotSource {
   SteeringService(net::Loop& loop, MetricRegistry& metrics, const model::Config& config, proxy::Proxy& proxy,
                   agent::DatagramQueue& datagrams, agent::SnapshotBuilder& builder, Dns dns);
 
+  // The first call must come before the loop runs, or the rules would be written without the protections.
+  void on_view(const agent::AgentViewPtr& view) override;
   void update(const agent::AgentView& view) override {
     set_found_addresses(view.local.found_addresses());
     if (view.replica_ready) registered_.update(view);
@@ -53,6 +56,7 @@ class SteeringService final : public agent::SnapshotSource {
   void set_container_capture(bool captures);
 
   [[nodiscard]] bool has_guard_override(const net::Address& at) const { return registered_.has_override(at); }
+  [[nodiscard]] const proxy::RegisteredTable& registered() const { return *registered_.addresses(); }
   // False with containers_only.
   [[nodiscard]] bool uses_helper() const { return uses_helper_; }
   [[nodiscard]] const SteerState& state() const { return client_.state(); }
@@ -62,6 +66,8 @@ class SteeringService final : public agent::SnapshotSource {
 
  private:
   void set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found);
+  [[nodiscard]] bool protect_declared();
+  void configure_guards();
   void end_helper_wait();
   void update_rules();
   void take_senders(std::vector<UniqueFd> descriptors);
@@ -81,8 +87,10 @@ class SteeringService final : public agent::SnapshotSource {
   SteerClient client_;
   RegisteredWriter registered_;
   net::Timer helper_wait_;
-  std::vector<model::ServiceDefinition> closed_services_,
-      closed_settings_;  // of the files; those with an exposure
+  agent::DeclaredServices declared_;
+  agent::ProtectionsPtr protections_ = std::make_shared<const agent::Protections>();
+  // With the protections, and without open settings. Empty if everything is open.
+  agent::DeclaredServices guarded_;
   std::shared_ptr<const agent::AddressesByInstance> found_ =
       std::make_shared<const agent::AddressesByInstance>();
 };

@@ -48,12 +48,13 @@ std::set<PortAtAddress> spared_addresses(const model::ServiceDefinition& service
   return spared;
 }
 
-// A port that a file declares has that definition's exposure, even if it is in another service's range.
+// A port that a file declares has that definition's exposure, even if it is in another service's range. Counting
+// connections to it must not close it either.
 std::set<std::uint16_t> ports_of_open_services(const std::vector<model::ServiceDefinition>& services) {
   std::set<std::uint16_t> ports;
   for (const model::ServiceDefinition& service : services) {
     const bool may_be_elsewhere = !service.netns.empty() || !service.socket_path.empty() || !service.address.empty();
-    if (service.exposure != model::Exposure::Open || may_be_elsewhere) continue;
+    if (service.exposure == model::Exposure::Mesh || may_be_elsewhere) continue;
     ports.insert(service.port);
     for (const model::ServicePort& port : service.ports) ports.insert(port.port);
   }

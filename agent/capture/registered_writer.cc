@@ -21,11 +21,13 @@ void RegisteredWriter::configure(const std::vector<model::ServiceDefinition>& se
   guards_ = agent::guarded_ports(guarded_, *found_);
   const bool waits = found_->empty() && (finds_ports || std::ranges::any_of(guarded_, is_scoped));
   timer_.start_after(waits ? kForeignAddressWait : Duration::zero());
+  held_until_ = waits ? timer_.deadline() : MonoTime{};
 }
 
 void RegisteredWriter::set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found) {
   if (found == found_) return;
   found_ = found;
+  if (!found_->empty()) held_until_ = {};
   auto guards = agent::guarded_ports(guarded_, *found_);
   if (guards == guards_) return;
   guards_ = std::move(guards);
@@ -53,7 +55,7 @@ void RegisteredWriter::update(const agent::AgentView& view) {
   addresses_known_ = known;
   const Duration unused_rest = kUnusedAddressRest * static_cast<Duration::rep>(feed_.local_count());
   const Duration rest = has_rules_ || other_mode ? kRegisteredRest : std::max(kRegisteredRest, unused_rest);
-  timer_.start_at(std::min(timer_.deadline(), mono_now() + rest));
+  timer_.start_at(std::min(timer_.deadline(), std::max(held_until_, mono_now() + rest)));
 }
 
 void RegisteredWriter::write() {

@@ -53,6 +53,7 @@ class RegisteredWriter {
   bool has_rules_ = false;
   bool addresses_known_ = false;
   bool mesh_destinations_only_ = false;
+  MonoTime held_until_{};  // the end of the wait for found addresses, which the catalog must not shorten
   net::Timer timer_;
 };
 

@@ -248,7 +248,7 @@ Status NodeFiles::write_roots(const std::vector<model::CaRoot>& roots, const Roo
 }
 
 Status NodeFiles::remove_all() const {
-  const std::array paths{certificate_path(), service_folder(), data_dir_ + "/cache", data_dir_ + "/services",
+  const std::array paths{certificate_path(), service_folder(), data_dir_ + "/cache", data_dir_ + "/services", data_dir_ + "/protection",
                          roots_path(), gossip_key_path(), key_path(), binding_path(), model::consul_rules_path(data_dir_),
                          model::all_formats_path(data_dir_), model::remote_diagnostics_path(data_dir_),
                          model::ipv6_loopback_path(data_dir_), model::token_import_path(data_dir_),

@@ -78,8 +78,13 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
     return put_definition(definition, options);
   }
   // Admission never sees a replaced field, so it must not take effect once the settings are removed.
-  const model::ServiceDefinition own =
+  model::ServiceDefinition own =
       options.restored ? definition : model::without_settings(definition, *settings);
+  // A client may register again what it has read.
+  if (protections_->contains(model::fold_name(own.name))) {
+    own.exposure = model::Exposure::Open;
+    own.exposure_except = {};
+  }
   MESH_TRY_STATUS(check_api_fields(own));
   // It must also be valid alone, or the reload that removes the settings would fail.
   if (const auto faults = model::service_definition_faults(own); !faults.empty())
@@ -88,6 +93,7 @@ Status LocalState::add_service(const model::ServiceDefinition& definition, const
   LocalService added = *services_.find(own.id.empty() ? own.name : own.id);
   added.settings = std::make_shared<const AppliedSettings>(
       AppliedSettings{std::move(*settings), model::instance_of(own, node_.id), own.preserve_client_ip});
+  protect(added);
   services_.set(added.instance.id, added);
   return {};
 }
@@ -103,6 +109,7 @@ Status LocalState::configure_settings(const std::vector<model::ServiceDefinition
     reservation.library_mode = entry.library_mode;
     reservation.ranges = model::port_ranges_of(entry);
     reservation.declared_ranges = model::declared_ranges_of(entry);
+    if (identifies_ports(entry)) protect(reservation);
   }
   for (const model::ServiceDefinition& service : services)
     if (service.netns.empty()) next->by_id.emplace(service.id.empty() ? service.name : service.id, service);
@@ -116,6 +123,14 @@ Status LocalState::configure_settings(const std::vector<model::ServiceDefinition
                         .context("while applying service_settings to the registration of '{}'", id));
   }
   return {};
+}
+
+void LocalState::protect_reservations() {
+  if (!settings_ || settings_->reservations.empty()) return;
+  auto next = std::make_shared<Settings>(*settings_);
+  for (LocalService& reservation : next->reservations)
+    if (identifies_ports(next->by_name.at(reservation.instance.name))) protect(reservation);
+  settings_ = std::move(next);
 }
 
 // Like a restart, this changes neither its checks nor the date of its registration.

@@ -142,6 +142,7 @@ Status LocalState::put_definition(const model::ServiceDefinition& definition, co
   if (const auto& sidecar = definition.connect.sidecar; sidecar && !options.in_namespace)
     added.sidecar_target = model::ServiceAddress{.address = sidecar->proxy.address, .port = sidecar->proxy.port};
   if (connects && definition.connect.sidecar && !model::nomad_allocation_of(id).empty()) added.in_namespace = true;
+  protect(added);
   // Reloading an unchanged definition is not a new registration, which would reset overridden tags.
   if (const LocalService* old = services_.find(id); old != nullptr && options.source == Source::File && old->instance == added.instance)
     added.revision = old->revision;

@@ -17,6 +17,7 @@
 #include <string_view>
 #include <vector>
 
+#include "agent/capture/protected_exposure.h"
 #include "agent/state/found_addresses.h"
 #include "base/persistent_map.h"
 #include "base/result.h"
@@ -99,7 +100,11 @@ struct LocalService {
   model::PortRanges ranges{};  // from port_ranges and all_listeners
   model::PortRanges declared_ranges{};  // from port_ranges alone
   std::shared_ptr<const AppliedSettings> settings{};  // null: it has none
+  std::shared_ptr<const PortExposure> unprotected{};  // set while a protection replaces the file's exposure
 
+  // Whether a file of this host defines it, or has settings that identify its ports. Only then can it be protected.
+  [[nodiscard]] bool has_file_ports() const;
+  [[nodiscard]] PortExposure declared_exposure() const;  // `instance` has the one in effect
   // Without a file's settings, its checks and its sidecar.
   [[nodiscard]] model::ServiceDefinition registration() const;
   [[nodiscard]] bool has_process_rule() const { return instance.process != model::ProcessMatch{}; }
@@ -173,6 +178,9 @@ class LocalState {
   void set_node_meta(MapOf<std::string> meta);
   void set_host_names(HostNames names);
   void set_found_addresses(AddressesByInstance found);
+  // They tighten the exposure of present and future services. Never null; a change replaces the pointer.
+  void set_protections(ProtectionsPtr protections);
+  [[nodiscard]] const ProtectionsPtr& protections() const { return protections_; }
   // Of the services that track addresses, once the agent has looked. Never null; a change replaces the pointer.
   [[nodiscard]] const std::shared_ptr<const AddressesByInstance>& found_addresses() const { return found_addresses_; }
   // The IP address of this host that a host name stands for, else empty. Until the name is resolved, as after a
@@ -227,6 +235,8 @@ class LocalState {
 
   [[nodiscard]] std::optional<model::ServiceDefinition> settings_for(const model::ServiceDefinition& registration, const AddServiceOptions& options) const;
   Status reapply_settings(const LocalService& service, WallTime now);
+  void protect(LocalService& service) const;
+  void protect_reservations();
   Status put_definition(const model::ServiceDefinition& definition, const AddServiceOptions& options);
   Status put_check(model::CheckDefinition definition, Source source);
   Status put_service(model::ServiceInstance instance, const std::vector<model::CheckDefinition>& checks,
@@ -246,6 +256,7 @@ class LocalState {
   WallTime latest_claim_{};
   HostNames host_names_;
   std::shared_ptr<const AddressesByInstance> found_addresses_ = std::make_shared<const AddressesByInstance>();
+  ProtectionsPtr protections_ = std::make_shared<const Protections>();
   std::uint64_t revision_ = 0;
 };
 
