@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "agent/callers/caller_watch.h"
+#include "agent/capture/refusing_writer.h"
 #include "agent/doctor/proxy_protocol.h"
 #include "agent/doctor/service_tls.h"
 #include "agent/library/access.h"
@@ -27,6 +28,7 @@
 #include "daemon/federation_part.h"
 #include "daemon/host_config.h"
 #include "daemon/process/burst_memory.h"
+#include "daemon/steer/client/direct_watch.h"
 
 namespace mesh::daemon {
 namespace {
@@ -118,13 +120,11 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
   } else {
     steering_ = &add<SteeringService>(loop_, metrics, config, proxy, data_plane_->datagrams, builder_,
                                       std::move(options.dns));
+    if (steering_->uses_helper()) add<agent::RefusingWriter>(loop_, proxy, config.run_dir);
   }
   add<agent::CanaryReports>(loop_, servers, [&proxy] { return proxy.take_canary_report(); });
   add<BurstMemory>(loop_, proxy, config.buffer_mib, metrics);
-  const auto take_flows = [this, &proxy](const agent::FlowHistory::OnTaken& take) {
-    proxy.take_flows(loop_.ref(), take);
-  };
-  add<agent::FlowHistory>(agent::FlowHistory::Parts{loop_, servers, metrics, config.data_dir, take_flows});
+  add_caller_record(config, metrics, servers, callers);
   add_traffic_reports(config, metrics, servers);
   add<agent::RateReports>(loop_, servers, proxy.cluster_rates(), metrics);
   federation_ = &add<FederationPart>(loop_, servers, metrics, config, std::move(options.on_peer_connection),
@@ -161,6 +161,20 @@ Status AgentServices::open_library_mode(const model::Config& config, MetricRegis
   agent::serve_workload_api(*grpc_, loop_, servers, rng, config.library_mode.jwt_issuer.value_or(""));
   add<agent::xds::XdsService>(loop_, *grpc_, xds_counts);
   return {};
+}
+
+void AgentServices::add_caller_record(const model::Config& config, MetricRegistry& metrics,
+                                      net::RpcChannel& servers, const agent::CallerWatch& callers) {
+  const auto take_flows = [this, &proxy = *data_plane_->proxy](const agent::FlowHistory::OnTaken& take) {
+    proxy.take_flows(loop_.ref(), take);
+  };
+  auto& history = add<agent::FlowHistory>(agent::FlowHistory::Parts{.loop = loop_,
+                                                                    .servers = servers,
+                                                                    .metrics = metrics,
+                                                                    .data_dir = config.data_dir,
+                                                                    .take = take_flows,
+                                                                    .awaits_host = true});
+  add<DirectWatch>(loop_, history, callers, steering_);
 }
 
 void AgentServices::add_traffic_reports(const model::Config& config, MetricRegistry& metrics,

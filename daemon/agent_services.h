@@ -12,6 +12,7 @@
 #include "daemon/steering_service.h"
 
 namespace mesh::agent {
+class CallerWatch;
 class GrpcServer;
 class QuotaReports;
 class TraceExporter;
@@ -75,6 +76,8 @@ class AgentServices {
   Service& add(Args&&... args);
   [[nodiscard]] Status open_library_mode(const model::Config& config, MetricRegistry& metrics,
                                          net::RpcChannel& servers, Rng rng);
+  void add_caller_record(const model::Config& config, MetricRegistry& metrics, net::RpcChannel& servers,
+                         const agent::CallerWatch& callers);
   void add_traffic_reports(const model::Config& config, MetricRegistry& metrics, net::RpcChannel& servers);
 
   net::Loop& loop_;

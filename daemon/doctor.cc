@@ -114,18 +114,19 @@ void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
     const auto found = from.view.local.found_addresses()->find(id);
     const auto foreign = found == from.view.local.found_addresses()->end() ? std::set<net::Address>() : found->second.foreign;
     const model::Exposure exposure = service.instance.exposure;
+    const std::string protectable = service.has_file_ports() ? service.instance.name : std::string();
     if (std::string why = why_unguarded(*from.mesh->steering(), agent::kProcessGuardKey, exposure); !service.ranges.empty() && !why.empty())
       to.exposures.push_back({.id = id, .where = {*own, 0}, .exposure = exposure, .unguarded = std::move(why), .ports = "its port ranges"});
     for (const model::UdpPort& port : model::udp_ports_of(service.instance))
       to.exposures.push_back({.id = id, .where = {*own, port.port}, .exposure = exposure,
                               .unguarded = why_unguarded(*from.mesh->steering(), port.port | agent::kUdpGuard, exposure),
-                              .ports = fmt::format("UDP port {}", port.port), .udp = true});
+                              .ports = fmt::format("UDP port {}", port.port), .udp = true, .protectable = protectable});
     const auto declared = net::IpAddress::parse(service.instance.address);
     for (const model::ServicePort& port : service.instance.ports) {
       if (port.port == 0) continue;
       const net::IpAddress ip = declared.ok() && foreign.contains({*own, port.port}) ? *declared : *own;
       to.exposures.push_back({.id = id, .where = {ip, port.port}, .exposure = service.instance.exposure,
-                              .unguarded = why_unguarded(*from.mesh->steering(), port.port, service.instance.exposure)});
+                              .unguarded = why_unguarded(*from.mesh->steering(), port.port, service.instance.exposure), .protectable = protectable});
       if (!to.exposures.back().unguarded.empty() && is_unverified_port(from.view.local, service, port.port))
         to.exposures.back().unguarded = "its file does not list this port, and no process that matches its process rule listens there";
       for (const net::Address& at : foreign)

@@ -15,7 +15,7 @@ steering_lib = static_library('steering', 'steer/client/egress_log.cc', 'steer/c
   cpp_pch: pch, dependencies: [base, net, steer_protocol, shared_pch], kwargs: cold)
 steering = declare_dependency(link_with: steering_lib, include_directories: root, dependencies: [base, net, steer_protocol])
 
-replace_sources = files('process/memory_file.cc', 'replace/drain_policy.cc', 'replace/drainer.cc', 'replace/handover.cc',
+replace_sources = files('replace/drain_policy.cc', 'replace/drainer.cc', 'replace/handover.cc',
   'replace/main_socket.cc', 'replace/policy_export.cc', 'replace/predecessor.cc', 'replace/protocol.cc',
   'replace/replacement.cc', 'replace/standby.cc', 'replace/successor.cc')
 
@@ -30,7 +30,7 @@ daemon_lib = static_library('daemon', 'agent_part.cc', 'commands/agent_verbs.cc'
   'container_part.cc', 'https_files.cc', 'startup.cc',
   'address_watch.cc', 'clone_guard.cc', 'commands/identity_verbs.cc', 'readiness.cc', 'process/reexec.cc', 'commands/run_agent.cc', 'server_discovery.cc',
   'federation_part.cc', 'gateway_thread.cc',
-  'own_paths.cc', replace_sources,
+  'steer/client/direct_watch.cc', 'steer/client/counts_query.cc', 'own_paths.cc', replace_sources,
   cpp_pch: pch, dependencies: [daemon_deps, shared_pch], kwargs: cold)
 daemon = declare_dependency(link_with: [daemon_lib, commit_lib], dependencies: daemon_deps)
 

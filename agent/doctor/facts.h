@@ -110,6 +110,7 @@ struct ExposureFact {
   std::vector<std::string> bystanders{};  // addresses of other applications that the exposure also applies to
   std::string ports{};  // replaces `where` in messages, unless it is empty
   bool udp = false;
+  std::string protectable{};  // the service's name, if a file declares its ports
 };
 
 // What the applications of this host see of their clients.

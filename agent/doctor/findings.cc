@@ -227,7 +227,9 @@ Finding of_exposure(const ExposureFact& own) {
   if (own.exposure == model::Exposure::Mesh) return ok(std::move(place), fmt::format("{} refuses other hosts", where));
   if (own.exposure == model::Exposure::Count)
     return ok(std::move(place), fmt::format("other hosts can connect to {} bypassing the mesh; 'meshd-steer status' counts them", where));
-  return ok(std::move(place), fmt::format("other hosts can connect to {} bypassing the mesh and its intentions; set 'exposure: mesh' to block them", where));
+  const std::string remedy = own.protectable.empty() ? "define the service in conf.d, then run 'meshctl protect'"
+                                                     : fmt::format("run 'meshctl protect {}'", shell_word(own.protectable));
+  return ok(std::move(place), fmt::format("other hosts can connect to {} bypassing the mesh and its intentions; to block them, {}", where, remedy));
 }
 
 Finding of_egress(const EgressFact& policy) {

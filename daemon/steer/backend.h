@@ -44,6 +44,13 @@ class Backend {
   void restore_client_routes() const;
   // Counts that may fall when the rules are replaced.
   [[nodiscard]] UdpDrops udp_drops() const;
+  // Whether BPF programs are attached to the control groups for an agent.
+  [[nodiscard]] bool records_senders() const { return senders_.has_value(); }
+  [[nodiscard]] const std::string& cgroup_root() const { return cgroup_root_; }
+  // The path of a recent control group, even if it is gone.
+  [[nodiscard]] std::optional<std::string> recorded_cgroup(std::uint64_t id) const {
+    return senders_ && senders_->recorder() != nullptr ? senders_->recorder()->find(id) : std::nullopt;
+  }
 
  private:
   [[nodiscard]] Answer steer(const Sockets& sockets);

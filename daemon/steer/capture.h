@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "agent/capture/direct_counts.h"
 #include "agent/capture/registered.h"
 #include "base/result.h"
 #include "daemon/steer/capture_list.h"
@@ -78,6 +79,9 @@ class Capture {
   [[nodiscard]] Status apply();
   // After a change of control groups. REQUIRES apply() before.
   [[nodiscard]] Status apply_callers();
+  // Makes the kernel refuse captured connections to the addresses that the agent lists (agent/capture/refusing.h), or to none with
+  // `lift`. It is cheap if nothing has changed. Only the helper may call it, because only the helper ends a refusal in time.
+  [[nodiscard]] Status apply_refusals(bool lift = false);
   // Whose new folders matter, as the last apply() or apply_callers() saw them; none while nothing is captured.
   [[nodiscard]] const std::vector<std::string>& watched_groups() const { return watched_groups_; }
   // As last applied.
@@ -91,6 +95,8 @@ class Capture {
     bool egress = false;
   };
   [[nodiscard]] Enforced enforced() const { return enforced_; }
+  // The captures that hold after the last apply(), or only one of them. Defined in open_bypasses.cc.
+  [[nodiscard]] agent::CaptureScope scope(const std::optional<CaptureTarget>& only = {}) const;
   // True if a listed user that could not be resolved at the last apply() exists now.
   [[nodiscard]] bool missing_user_appeared() const;
   // True if another program has deleted the nftables rules that block egress.
@@ -128,6 +134,8 @@ class Capture {
   UserIds users_;
   std::vector<std::string> missing_users_;
   Enforced enforced_;
+  std::vector<net::Address> refused_;  // as last applied
+  bool refused_is_current_ = false;    // the kernel has exactly those
   bool egress_blocked_ = false;  // by nftables
   Mode mode_ = Mode::None;  // None: nobody is captured, and egress policies hold all the same
 };

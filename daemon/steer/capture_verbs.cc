@@ -4,6 +4,7 @@
 
 #include "base/text/json.h"
 #include "cli/terminal.h"
+#include "daemon/steer/open_bypasses.h"
 
 namespace mesh::steer {
 
@@ -111,7 +112,7 @@ Status turn_on(const cli::Parsed& parsed, Capture& capture, std::string& out) {
   MESH_TRY(exceptions, exceptions_of(parsed));
   MESH_TRY_STATUS(capture.on(target, exceptions));
   MESH_TRY(status, capture.status());
-  out += text_of(status);
+  out += text_of(status) + restart_advice(capture, target);
   return {};
 }
 

@@ -26,6 +26,8 @@ class CaptureWatch {
 
   // Puts everything in force. What fails is logged, and tried again periodically, at the next change or by retry().
   void start();
+  // Call before the helper exits, since nothing would end the refusals of captured addresses afterwards.
+  void stop() { follow_refusals(/*lift=*/true); }
   [[nodiscard]] int descriptor() const { return inotify_.get(); }
   void on_readable();
   // Something may have been mended. Does nothing if nothing has failed, except under nftables: a firewall may have flushed the
@@ -39,6 +41,7 @@ class CaptureWatch {
   [[nodiscard]] MonoTime next_look() const { return next_look_; }
   [[nodiscard]] bool look(MonoTime now);
   [[nodiscard]] const EgressReport& egress_report() const { return egress_.report(); }
+  [[nodiscard]] const Capture& capture() const { return *capture_; }
 
  private:
   enum class Change : std::uint8_t { None, Groups, All };
@@ -51,6 +54,7 @@ class CaptureWatch {
   void report(const Status& status);
   void apply_all();
   void apply_groups();
+  void follow_refusals(bool lift = false);
   [[nodiscard]] std::vector<std::string> watched_groups() const;
   void report_guard(const std::vector<agent::GuardedPort>& ports, const Status& status);
   [[nodiscard]] bool failing() const { return !failure_.empty() || !guarded_.failure.empty(); }

@@ -4,6 +4,7 @@
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "base/os/fd.h"
@@ -21,6 +22,9 @@ class CgroupRecorder {
   ~CgroupRecorder();
   CgroupRecorder(const CgroupRecorder&) = delete;
   CgroupRecorder& operator=(const CgroupRecorder&) = delete;
+
+  // Relative to the root. It may be called while the thread writes.
+  [[nodiscard]] std::optional<std::string> find(std::uint64_t id) const { return paths_.find(id); }
 
  private:
   struct Watched {

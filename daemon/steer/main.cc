@@ -26,6 +26,7 @@
 #include "daemon/steer/capture_verbs.h"
 #include "daemon/steer/capture_watch.h"
 #include "daemon/steer/bpf/exposure_guard.h"
+#include "daemon/steer/open_bypasses.h"
 #include "daemon/steer/service.h"
 #include "daemon/steer/unit_hooks.h"
 
@@ -199,7 +200,9 @@ Status serve(const cli::Parsed& parsed) {
   daemon::Notifier().ready(one_line(answer));
   // Also when nothing can be steered: agents get the reason from here, and `doctor` from them.
   print(stdout, fmt::format("meshd-steer: ready; socket {}, {}\n", socket_path(parsed), one_line(answer)));
-  return service->serve(stop.get());
+  Status served = service->serve(stop.get());
+  captures.stop();
+  return served;
 }
 
 Status status(const cli::Parsed& parsed) {
@@ -207,7 +210,10 @@ Status status(const cli::Parsed& parsed) {
   const bool redirected = nft_present();
   const Mode mode = now.attached ? Mode::SkLookup : redirected ? Mode::Nftables : Mode::None;
   const bool helper = helper_answers(socket_path(parsed));
-  const std::vector<Outsider> outsiders = ExposureGuard(bpf_folder(parsed)).outsiders();
+  std::vector<Outsider> outsiders = ExposureGuard(bpf_folder(parsed)).outsiders();
+  if (const auto registered = Capture(places_of(parsed)).registered())
+    if (const Status listed = add_open_outsiders(registered->guards, outsiders); !listed.ok())
+      print(stderr, fmt::format("meshd-steer: open connections are not shown: {}\n", listed.error().message));
   if (!parsed.flags.contains("json")) {
     print(stdout, fmt::format("mode       {}\nhelper     {}\n", enum_text(mode), helper ? "running" : "not running"));
     if (mode == Mode::Nftables)
@@ -216,8 +222,9 @@ Status status(const cli::Parsed& parsed) {
       print(stdout, fmt::format("listeners  {}\ndns        udp {}, tcp {}\nsteered    {}\nqueries    {}\nrefused    {}\n", now.listeners,
                                 now.dns_udp ? "yes" : "no", now.dns_tcp ? "yes" : "no", now.steered_total, now.dns_questions_total, now.refused_total));
     for (const Outsider& one : outsiders)
-      print(stdout, fmt::format("bypassed   {} to {}port {}: {}\n", one.from.to_string(), one.udp ? "UDP " : "", one.port,
-                                one.udp ? cli::count_phrase(one.connections, "datagram", "datagrams") : cli::count_phrase(one.connections, "connection", "connections")));
+      print(stdout, fmt::format("bypassed   {} to {}port {}: {}{}\n", one.from.to_string(), one.udp ? "UDP " : "", one.port,
+                                one.udp ? cli::count_phrase(one.connections, "datagram", "datagrams") : cli::count_phrase(one.connections, "connection", "connections"),
+                                one.open == 0 ? "" : fmt::format(", {} open", one.open)));
     return {};
   }
   std::string text;
@@ -238,6 +245,7 @@ Status status(const cli::Parsed& parsed) {
     if (one.udp) out.key("UDP"), out.boolean(true);
     out.key("Address"), out.string(one.from.to_string());
     out.key("Connections"), out.unsigned_integer(one.connections);
+    if (one.open != 0) out.key("Open"), out.unsigned_integer(one.open);
     out.end_object();
   }
   out.end_list();

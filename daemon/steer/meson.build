@@ -5,7 +5,7 @@ bpf_headers = '/usr/include' / build_machine.cpu_family() + '-linux-gnu'  # asm/
 steer_built_in = []
 foreach name, source : {'program': ['bpf/steer.bpf.c', []], 'capture': ['bpf/capture.bpf.c', ['-DHAVE_SET_RETVAL']],
                         'capture_eperm': ['bpf/capture.bpf.c', []], 'netns': ['bpf/netns.bpf.c', []], 'client': ['bpf/client.bpf.c', []],
-                        'senders': ['bpf/senders.bpf.c', []], 'guard': ['bpf/guard.bpf.c', []]}
+                        'senders': ['bpf/senders.bpf.c', []], 'guard': ['bpf/guard.bpf.c', []], 'dials': ['bpf/dials.bpf.c', []]}
   function = 'built_in_' + name
   # -mcpu=v1: later instruction sets spill 32-bit registers, which old verifiers reject (stack.bpf.h).
   compiled = custom_target(name + '_bpf', input: source[0], output: name + '.bpf.o', depfile: name + '.bpf.d',
@@ -17,7 +17,7 @@ foreach name, source : {'program': ['bpf/steer.bpf.c', []], 'capture': ['bpf/cap
 endforeach
 
 # What the agent's side needs, too: no libbpf.
-steer_protocol_lib = static_library('steer_protocol', 'protocol.cc',
+steer_protocol_lib = static_library('steer_protocol', 'protocol.cc', '../process/memory_file.cc',
   include_directories: root, implicit_include_directories: false, cpp_pch: pch, dependencies: [base, shared_pch])
 steer_protocol = declare_dependency(link_with: steer_protocol_lib, include_directories: root, dependencies: [base])
 
@@ -25,7 +25,8 @@ steer_lib = static_library('steer', 'backend.cc', 'bpf/bpf_object.cc', 'capture.
   'checks.cc', 'bpf/egress_guard.cc', 'egress_watch.cc', 'bpf/exposure_guard.cc', 'network_key.cc',
   'bpf/capture_hosts.cc', 'bpf/cgroup_guard.cc', 'bpf/sender_hooks.cc', 'cgroup_recorder.cc',
   'bpf/client_hooks.cc', 'client_route.cc', 'bpf/namespace_steering.cc', 'loopback_address.cc', 'nft/netlink.cc', 'nft/nft_egress.cc', 'nft/nft_exposure.cc', 'saved_state.cc', 'unit_hooks.cc',
-  'nft/nft_capture.cc', 'nft/nft_table.cc', 'nft/nftables.cc', 'service.cc', 'bpf/sk_lookup.cc', 'trouble.cc', steer_built_in,
+  'nft/nft_capture.cc', 'nft/nft_table.cc', 'nft/nftables.cc', 'service.cc', 'bpf/sk_lookup.cc', 'trouble.cc',
+  'bpf/dial_hook.cc', 'direct_counter.cc', 'open_bypasses.cc', steer_built_in,
   cpp_pch: pch, dependencies: [agent, base, cli, net, libbpf, steer_protocol, shared_pch], kwargs: cold)
 steer = declare_dependency(link_with: steer_lib, include_directories: root, dependencies: [agent, base, cli, net, libbpf, steer_protocol])
 

@@ -20,7 +20,7 @@ MESH_MESSAGE_TABLE(EgressReport, MESH_EGRESS_REPORT_FIELDS)
 
 namespace {
 
-enum class Kind : std::uint8_t { HandOver = 1, Answer = 2, EgressReport = 3 };
+enum class Kind : std::uint8_t { HandOver = 1, Answer = 2, EgressReport = 3, Counts = 4 };
 
 constexpr std::size_t kTextBytesMax = 1000;  // the texts and the numbers stay below kAnswerBytesMax
 constexpr std::size_t kTargetBytesMax = 256;  // 64 states and what is fresh stay below kEgressReportBytesMax
@@ -90,6 +90,8 @@ Bytes frame_of(EgressReport message) {
   cut(message.guard.failure);
   return framed(kEgressReportRule, encode(message));
 }
+
+Bytes counts_frame() { return framed({Kind::Counts, 0}, {}); }
 
 Result<std::optional<HandOver>> take_hand_over(Bytes& input) {
   MESH_TRY(message, take<HandOver>(input, kHandOverRule));

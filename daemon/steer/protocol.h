@@ -131,6 +131,10 @@ inline constexpr std::size_t kDeparturesToldMax = 16;
 [[nodiscard]] Bytes frame_of(Answer message);
 [[nodiscard]] Bytes frame_of(EgressReport message);
 
+// The request for counts, and its response. The message (agent/capture/direct_counts.h) is in an attached memory file.
+[[nodiscard]] Bytes counts_frame();
+inline constexpr std::size_t kCountsRequestBytesMax = 256 * 1024;
+
 // Takes the first frame off `input` once it is whole; nothing while bytes are missing. An error (other version, other
 // kind, too long, not readable, more listeners than allowed) is final: the connection ends.
 [[nodiscard]] Result<std::optional<HandOver>> take_hand_over(Bytes& input);

@@ -1,16 +1,19 @@
 #include "daemon/steer/service.h"
 
+#include <fcntl.h>
 #include <poll.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 
 #include "base/clock.h"
 #include "base/os/descriptor_channel.h"
 #include "base/telemetry/log.h"
+#include "daemon/process/memory_file.h"
 #include "daemon/steer/loopback_address.h"
 #include "net/socket/socket_access.h"
 #include "net/socket/sockets.h"
@@ -85,12 +88,14 @@ Status Service::serve(int stop) {
       Client& client = clients_[n];
       Status served = wanted[first_client + n].revents != 0 ? serve_client(client) : Status();
       if (served.ok() && client.deadline <= now) served = error(Code::Timeout, "timed out waiting for a complete message");
+      if (client.finished) continue;
       if (served.ok()) left.push_back(std::move(client));
       else LOG_INFO("client disconnected", {"cause", served.error()});
     }
     clients_ = std::move(left);
     if (options_.captures != nullptr && options_.captures->look(now)) tell_egress();
     if (options_.captures != nullptr && now >= next_udp_look_ && look_at_udp_drops(now)) tell_egress();
+    direct_.expire(now);
     if (wanted[1].revents != 0) accept_one();
   }
 }
@@ -134,6 +139,7 @@ Status Service::serve_client(Client& client) {
   if (received == Received::Nothing) return {};
   if (received == Received::End) return error(Code::Cancelled, "the client closed the connection");
   if (client.deadline == kNever) client.deadline = mono_now() + kFrameTimeMax;
+  if (client.input == counts_frame()) return send_counts(client);
   MESH_TRY(message, take_hand_over(client.input));
   if (!message) return {};
   // The next message is sent after this one's answer: its descriptors cannot be mixed with these.
@@ -160,6 +166,22 @@ Status Service::answer(Client& client, const HandOver& message) {
   EgressReport known = report();
   known.fresh.clear();
   return send_frame(client.fd.get(), frame_of(std::move(known)), {});
+}
+
+Status Service::send_counts(Client& client) {
+  if (options_.captures == nullptr || client.descriptors.size() != 1) return error(Code::Invalid, "the request for counts has no message");
+  // Only a memory file has seals, and reading it cannot block.
+  const int file = client.descriptors.front().get();
+  struct stat status {};
+  if (::fcntl(file, F_GET_SEALS) < 0 || ::fstat(file, &status) != 0 || static_cast<std::size_t>(status.st_size) > kCountsRequestBytesMax)
+    return error(Code::Invalid, "the request for counts is not a memory file of at most {} bytes", kCountsRequestBytesMax);
+  Bytes body(static_cast<std::size_t>(status.st_size), '\0');
+  if (::pread(file, body.data(), body.size(), 0) != status.st_size) return error(Code::Invalid, "cannot read the request for counts");
+  MESH_TRY(request, decode<agent::CountsRequest>(body));
+  MESH_TRY(response, daemon::write_memory_file(encode(direct_.respond(request, options_.captures->capture(), backend_, mono_now()))));
+  MESH_TRY_STATUS(send_frame(client.fd.get(), counts_frame(), std::array{response.get()}));
+  client.finished = true;
+  return {};
 }
 
 EgressReport Service::report() const {

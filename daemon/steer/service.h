@@ -13,6 +13,7 @@
 #include "base/time.h"
 #include "daemon/steer/backend.h"
 #include "daemon/steer/capture_watch.h"
+#include "daemon/steer/direct_counter.h"
 #include "daemon/steer/nft/netlink.h"
 
 namespace mesh::steer {
@@ -50,6 +51,7 @@ class Service {
     std::vector<UniqueFd> descriptors{};
     MonoTime deadline = kNever;
     bool reports = false;  // understands those of egress policies
+    bool finished = false;  // it has its counts
   };
 
   Service(Options options, Backend& backend) : options_(std::move(options)), backend_(backend) {}
@@ -57,6 +59,7 @@ class Service {
   [[nodiscard]] bool allowed(int fd) const;
   [[nodiscard]] Status serve_client(Client& client);
   [[nodiscard]] Status answer(Client& client, const HandOver& message);
+  [[nodiscard]] Status send_counts(Client& client);
   [[nodiscard]] EgressReport report() const;
   [[nodiscard]] bool look_at_udp_drops(MonoTime now);
   void tell_egress();
@@ -71,6 +74,7 @@ class Service {
   NetlinkWatch addresses_ = NetlinkWatch::addresses();
   bool own_path_ = false;
   std::vector<Client> clients_;
+  DirectCounter direct_;
   UdpDrops udp_drops_;
   UdpDrops udp_drops_seen_;  // in the kernel
   MonoTime udp_drops_recent_until_ = kNever;  // kNever: they are not recent

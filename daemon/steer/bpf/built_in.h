@@ -13,5 +13,6 @@ namespace mesh::steer {
 [[nodiscard]] std::span<const unsigned char> built_in_guard();
 [[nodiscard]] std::span<const unsigned char> built_in_client();
 [[nodiscard]] std::span<const unsigned char> built_in_senders();
+[[nodiscard]] std::span<const unsigned char> built_in_dials();
 
 }  // namespace mesh::steer

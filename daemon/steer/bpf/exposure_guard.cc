@@ -75,16 +75,23 @@ Status ExposureGuard::put_map(const std::vector<agent::GuardedPort>& ports, bool
   return status_of(make_equal(folder_ + "/guard_overrides", overrides));
 }
 
-std::vector<Outsider> ExposureGuard::outsiders() const {
-  std::vector<Outsider> found = nft_outsiders();
+std::vector<Outsider> ExposureGuard::bpf_outsiders() const {
+  std::vector<Outsider> found;
   const UniqueFd map(bpf_obj_get((folder_ + "/outsiders").c_str()));
   for (const Caller& caller : map ? keys_of<Caller>(map) : std::vector<Caller>()) {
     std::uint64_t connections = 0;
     if (bpf_map_lookup_elem(map.get(), &caller, &connections) != 0) continue;
-    const Outsider one{static_cast<std::uint16_t>(caller.port), net::IpAddress::v6(caller.ip), connections, (caller.port & agent::kUdpGuard) != 0};
+    found.push_back({static_cast<std::uint16_t>(caller.port), net::IpAddress::v6(caller.ip), connections, (caller.port & agent::kUdpGuard) != 0});
+  }
+  return found;
+}
+
+std::vector<Outsider> ExposureGuard::outsiders() const {
+  std::vector<Outsider> found = nft_outsiders();
+  for (const Outsider& one : bpf_outsiders()) {
     const auto same = std::find_if(found.begin(), found.end(), [&](const Outsider& other) { return other.port == one.port && other.from == one.from && other.udp == one.udp; });
     if (same == found.end()) found.push_back(one);
-    else same->connections = std::max(same->connections, connections);  // both layers count an admitted connection
+    else same->connections = std::max(same->connections, one.connections);  // both layers count an admitted connection
   }
   std::sort(found.begin(), found.end(), [](const Outsider& a, const Outsider& b) { return a.connections > b.connections; });
   return found;

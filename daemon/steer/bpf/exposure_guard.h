@@ -21,6 +21,7 @@ struct Outsider {
   net::IpAddress from;
   std::uint64_t connections = 0;
   bool udp = false;  // then `connections` counts datagrams
+  std::uint64_t open = 0;  // of the connections; see open_bypasses.h
 };
 
 class ExposureGuard {
@@ -37,6 +38,7 @@ class ExposureGuard {
   [[nodiscard]] bool lost_rules();
   // Who was refused or counted, the most frequent first; none where nothing is in force.
   [[nodiscard]] std::vector<Outsider> outsiders() const;
+  [[nodiscard]] std::vector<Outsider> bpf_outsiders() const;  // of that layer alone
 
  private:
   [[nodiscard]] Status check_program() const;

@@ -28,6 +28,7 @@ class SenderHooks {
   // False after remove().
   [[nodiscard]] bool attached() const;
   [[nodiscard]] int descriptor(SenderDescriptor which) const { return descriptors_.at(which).get(); }
+  [[nodiscard]] const CgroupRecorder* recorder() const { return recorder_.get(); }  // null if it failed
 
  private:
   std::string folder_;

@@ -42,8 +42,7 @@ void SteerClient::request_client_table(const std::string& node_address) {
   hand_over(*sockets_);
 }
 
-Status SteerClient::connect() {
-  const std::string& path = options_.socket_path;
+Result<UniqueFd> connect_to_helper(const std::string& path) {
   if (path.empty() || path.size() > net::kUnixPathBytesMax) return error(Code::Invalid, "the path '{}' is empty or too long", path);
   UniqueFd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   if (!fd) return io_error("socket", errno);
@@ -57,6 +56,11 @@ Status SteerClient::connect() {
   socklen_t size = sizeof peer;
   if (getsockopt(fd.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) != 0 || (peer.uid != 0 && peer.uid != geteuid()))
     return error(Code::Denied, "{} belongs to user {}, not to root", path, peer.uid);
+  return fd;
+}
+
+Status SteerClient::connect() {
+  MESH_TRY(fd, connect_to_helper(options_.socket_path));
   MESH_TRY(readable, net::Readable::watch(loop_, fd.get(), [this] { on_readable(); }));
   connection_ = std::move(fd);
   readable_ = std::move(readable);

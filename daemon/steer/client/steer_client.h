@@ -39,6 +39,9 @@ struct SteerSockets {
   std::uint16_t ipv6_port = 0;  // on ::1, for capture by nftables; 0: none
 };
 
+// A non-blocking connection. Errors: Unavailable if no helper listens; Denied if another user does; Invalid; Io.
+[[nodiscard]] Result<UniqueFd> connect_to_helper(const std::string& path);
+
 class SteerClient {
  public:
   // The state changed; not called from inside hand_over(). Must not destroy the client.

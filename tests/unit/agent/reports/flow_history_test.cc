@@ -1,5 +1,6 @@
 #include "agent/reports/flow_history.h"
 
+#include "agent/state/record_file.h"
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "tests/unit/agent/rpc/fake_channel.h"
@@ -81,6 +82,28 @@ TEST_CASE("the history outlives the agent; a damaged file begins it anew") {
   REQUIRE(write_file_atomic(f.dir.file("cache/flows"), "meshflow no").ok());
   f.begin();
   EXPECT_EQ(f.history->table().size(), 0u);
+}
+
+TEST_CASE("the file is compatible with released agents in both directions, and dates the record") {
+  constexpr RecordFileKind kReleased{.magic = "meshflow", .version = 1};
+  Fixture f;
+  f.history.reset();
+  model::FlowReport released;
+  released.flows = {flow("/a")};
+  released.flows[0].first_seen -= hours(48);
+  RecordFileWriter writer(kReleased);
+  writer.add(encode(released));
+  REQUIRE(write_file_atomic(f.dir.file("cache/flows"), writer.finish()).ok());
+  f.begin();
+  f.history->direct().set_watched({{"10.0.0.2:80", "web"}}, 7);
+  f.history.reset();
+
+  const Bytes file = read_file(f.dir.file("cache/flows"), ByteCount{kRecordBytesMax}).value();
+  auto reader = RecordFileReader::open(kReleased, file).value();
+  EXPECT(decode<model::FlowReport>(*reader.next().value()).value().flows == released.flows);
+  f.begin();
+  EXPECT_EQ(f.history->direct().watched_hash(), 7u);
+  EXPECT(f.report(0).since == released.flows[0].first_seen);
 }
 
 }  // namespace mesh::agent::flow_history_test

@@ -1,0 +1,242 @@
+#include "daemon/steer/client/direct_watch.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "agent/capture/direct_calls.h"
+#include "base/clock.h"
+#include "daemon/steer/client/counts_query.h"
+#include "model/policy/authorize.h"
+#include "model/service/udp_ports.h"
+#include "net/host/cgroup_tree.h"
+
+namespace mesh::daemon {
+namespace {
+
+// After a change, the time in which meshd-steer has usually applied it.
+constexpr Duration kDirectSettleTime = milliseconds(250);
+constexpr Duration kFirstDirectLookPause = milliseconds(20);
+// A host with very many sockets spends at most one part in this many on listing them.
+constexpr int kListingTimeShare = 20;
+// An older helper logs each request that it rejects.
+constexpr Duration kOlderHelperRetry = seconds(30);
+
+Result<agent::HostSockets> read_host_sockets(const agent::LocalState& local) {
+  bool has_tcp = false;
+  bool has_udp = false;
+  for (const auto& [id, service] : local.services()) {
+    has_tcp = has_tcp || !service.instance.ports.empty();
+    has_udp = has_udp || model::has_udp_ports(service.instance);
+  }
+  if (!has_tcp && !has_udp) return agent::HostSockets{.own = agent::OwnAddresses({})};
+  MESH_TRY(own, agent::OwnAddresses::read());
+  MESH_TRY(kernel, net::SocketOwner::open());
+  MESH_TRY(tcp, kernel.listeners());
+  MESH_TRY(udp, has_udp ? kernel.udp_sockets() : std::vector<net::SocketEntry>());
+  return agent::HostSockets{.own = std::move(own), .tcp = std::move(tcp), .udp = std::move(udp)};
+}
+
+Result<std::vector<agent::Dials>> list_watched_calls(const agent::WatchedServices& watched,
+                                                     const std::string& cgroup_root) {
+  if (watched.empty()) return std::vector<agent::Dials>();
+  MESH_TRY(own, agent::OwnAddresses::read());
+  const auto is_watched = [&](const net::Address& to) {
+    return watched.contains(to) && own.is_other_host(to.ip);
+  };
+  return agent::list_direct_calls(is_watched, cgroup_root);
+}
+
+// The agent connects directly to verify that a port is closed, which does not make it a caller. If such a
+// connection is accepted, the service's host still records it.
+std::vector<agent::Dials> without_agent_dials(std::vector<agent::Dials> dials) {
+  std::erase_if(dials, [](const agent::Dials& one) {
+    const std::string unit = agent::unit_or_cgroup(one.cgroup);
+    return unit == "meshd.service" || unit == "meshd-server.service";
+  });
+  return dials;
+}
+
+}  // namespace
+
+struct DirectWatch::Plan {
+  agent::AgentViewPtr view{};
+  agent::ConfirmedGuards guards{};
+  bool lists_connections = false;
+  agent::WatchedServices watched{};
+  std::uint64_t watched_hash = 0;
+  std::string cgroup_root{};
+  std::string helper_socket{};  // empty: it is not queried
+  bool hooked = false;
+};
+
+struct DirectWatch::Sample {
+  Plan plan;
+  agent::GuardedServices services;
+  std::optional<std::vector<agent::ServicePortState>> ports{};  // nothing if the listeners are unknown
+  Result<std::vector<agent::DirectClient>> clients = std::vector<agent::DirectClient>();
+  Result<std::vector<agent::Dials>> calls = std::vector<agent::Dials>();
+  std::optional<Result<agent::DirectCounts>> counts{};
+  Duration listing_time{};
+};
+
+DirectWatch::DirectWatch(net::Loop& loop, agent::FlowHistory& history, const agent::CallerWatch& callers,
+                         const SteeringService* steering)
+    : loop_(loop),
+      history_(history),
+      callers_(callers),
+      steering_(steering),
+      cgroup_root_(net::CgroupTree::find_root().value_or("")),
+      started_at_(loop.now()),
+      timer_(loop, [this] { look(); }),
+      worker_(loop.ref(), net::WorkerPool::blocking()) {
+  history_.set_on_watched([this] { look_soon(); });
+}
+
+void DirectWatch::on_view(const agent::AgentViewPtr& view) {
+  const agent::AgentViewPtr before = std::exchange(view_, view);
+  const agent::LocalState& local = view->local;
+  if (before == nullptr || before->local.protections() != local.protections())
+    observing_ = std::ranges::any_of(*local.protections(), [](const auto& entry) {
+      return entry.second.stage == model::ProtectionStage::Observed;
+    });
+  if (before == nullptr)
+    timer_.start_after(kFirstDirectLookPause);
+  else if (!before->local.services().same_version(local.services()))
+    look_soon();
+}
+
+void DirectWatch::look_soon() {
+  if (view_ == nullptr) return;
+  next_listing_ = {};
+  again_ = looking_;
+  if (!looking_) timer_.start_at(std::min(timer_.deadline(), loop_.now() + kDirectSettleTime));
+}
+
+std::string DirectWatch::helper_fault() const {
+  if (steering_ == nullptr || !steering_->uses_helper()) return "this agent runs without meshd-steer";
+  return steering_->helper_runs() ? "" : "meshd-steer is not running";
+}
+
+// The rules of the last report stay in the kernel while the helper is down.
+agent::ConfirmedGuards DirectWatch::confirmed_guards() const {
+  if (steering_ == nullptr) return {.failure = helper_fault(), .reported = true};
+  const steer::GuardReport& report = steering_->egress().guard;
+  if (!report.failure.empty()) return {.failure = report.failure, .reported = true};
+  return {.denied = {report.denied.begin(), report.denied.end()},
+          .counted = {report.counted.begin(), report.counted.end()},
+          .failure = helper_fault(),
+          .reported = report.reported};
+}
+
+void DirectWatch::look() {
+  const MonoTime now = loop_.now();
+  Plan plan{.view = view_, .guards = confirmed_guards(), .lists_connections = now >= next_listing_};
+  // Until then, closed ports would be reported as open, and services as their host.
+  const bool awaits_helper = steering_ != nullptr && steering_->uses_helper() && !plan.guards.reported &&
+                             (steering_->loading() || steering_->helper_runs()) &&
+                             now < started_at_ + kFirstHelperWaitMax;
+  if (awaits_helper || callers_.loading()) return timer_.start_after(kFirstDirectLookPause);
+  if (plan.lists_connections) {
+    plan.watched = history_.direct().watched();
+    plan.watched_hash = history_.direct().watched_hash();
+    plan.cgroup_root = cgroup_root_;
+    plan.hooked = hooked_;
+    if (helper_fault().empty() && now >= next_query_) plan.helper_socket = steering_->state().socket_path;
+  }
+  looking_ = true;
+  worker_.run([todo = std::move(plan)]() mutable { return take_sample(std::move(todo)); },
+              [this](Sample sample) { record(std::move(sample)); });
+}
+
+// The counters are read last, so that they include every open connection that is newer than they are.
+DirectWatch::Sample DirectWatch::take_sample(Plan plan) {
+  agent::GuardedServices services(plan.view->local);
+  Sample sample{.plan = std::move(plan), .services = std::move(services)};
+  const Plan& todo = sample.plan;
+  if (const auto sockets = read_host_sockets(todo.view->local); sockets.ok())
+    sample.ports = agent::port_states(todo.view->local, todo.guards, *sockets);
+  if (!todo.lists_connections) return sample;
+  const MonoTime started = mono_now();
+  sample.clients = agent::list_direct_clients(sample.services.tcp_ports());
+  sample.calls = list_watched_calls(todo.watched, todo.cgroup_root);
+  sample.listing_time = mono_now() - started;
+  agent::CountsRequest request;
+  request.inbound = !sample.services.empty();
+  request.dials = todo.hooked || !todo.watched.empty();
+  for (const auto& [address, names] : todo.watched) request.watched.push_back(address.to_string());
+  if (!todo.helper_socket.empty() && (request.inbound || request.dials))
+    sample.counts = query_direct_counts(todo.helper_socket, request);
+  return sample;
+}
+
+void DirectWatch::record(Sample sample) {
+  looking_ = false;
+  const WallTime now = wall_now();
+  if (sample.plan.lists_connections) {
+    record_connections(sample, now);
+    const Duration rest = observing_ || sample.services.counts() ? Duration{} : kDirectQuietInterval;
+    if (!again_) next_listing_ = loop_.now() + std::max(rest, kListingTimeShare * sample.listing_time);
+  }
+  identify_callers();
+  if (sample.ports) {
+    history_.direct().date_counting(*sample.ports, sample.plan.guards.reported, now);
+    host_.ports.clear();
+    for (agent::ServicePortState& state : *sample.ports) {
+      model::HostPorts& ports = host_.ports.emplace_back(std::move(state.ports));
+      if (count_fault_.empty()) continue;
+      ports.counted_since = {};
+      if (ports.exposure == model::Exposure::Count && ports.fault.empty()) ports.fault = count_fault_;
+    }
+  }
+  history_.set_host(host_);
+  timer_.start_after(std::exchange(again_, false) ? kDirectSettleTime : kDirectLookInterval);
+}
+
+void DirectWatch::record_connections(const Sample& sample, WallTime now) {
+  const Plan& plan = sample.plan;
+  agent::DirectRecord& direct = history_.direct();
+  std::string fault = helper_fault();
+  if (sample.counts && !sample.counts->ok()) {
+    fault = sample.counts->error().message;
+    if (sample.counts->error().code == Code::Unsupported) next_query_ = loop_.now() + kOlderHelperRetry;
+  } else if (!sample.counts && fault.empty() && (!sample.services.empty() || !plan.watched.empty())) {
+    fault = "meshd-steer has not reported direct connections yet; restart it if it is older than the agent";
+  }
+  count_fault_ = sample.services.empty() ? std::string() : fault;
+  host_.watch_fault = plan.watched.empty() ? std::string() : fault;
+  host_.watched_hash = plan.watched_hash;
+  if (sample.counts && sample.counts->ok()) {
+    const agent::DirectCounts& counts = **sample.counts;
+    if (!sample.services.empty())
+      direct.add_counters(counts.inbound, sample.services, plan.guards.denied, now);
+    direct.add_dials(without_agent_dials(counts.dials), plan.watched, now);
+    if (counts.dials_full || (counts.inbound_full && sample.services.counts())) direct.note_loss(now);
+    captures_ = counts.captures;
+    hooked_ = !plan.watched.empty();
+    if (hooked_) host_.watch_fault = counts.dial_fault;
+  }
+  if (sample.clients.ok())
+    direct.set_open_clients(*sample.clients, sample.services, now);
+  else
+    count_fault_ = sample.clients.error().message;
+  if (sample.calls.ok())
+    direct.set_open_calls(*sample.calls, plan.watched, now);
+  else
+    host_.watch_fault = sample.calls.error().message;
+}
+
+void DirectWatch::identify_callers() {
+  const std::string& node = view_->local.node().name;
+  history_.direct().identify([&](agent::DirectCaller& caller) {
+    const std::string service =
+        agent::service_of_process(*callers_.rules(), cgroup_root_, caller.cgroup, caller.uid);
+    caller.flow.node = node;
+    caller.flow.source = service.empty() ? model::node_source(node) : service;
+    const auto address = net::Address::parse(caller.address);
+    if (!captures_ || !address.ok() || !view_->replica_ready) return;
+    caller.flow.captured = captures_->covers(caller.cgroup, caller.uid) && !captures_->exempts(address->ip) &&
+                           agent::is_captured_address(steering_->registered(), *address);
+  });
+}
+
+}  // namespace mesh::daemon
