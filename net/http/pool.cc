@@ -63,6 +63,7 @@ struct Waiting {
   HttpStreamObserver* observer = nullptr;  // null: given up, or told that it failed
   MonoTime since{};
   MonoTime until{};
+  MonoTime times_out_at = kNever;  // set once a dial has timed out
   bool knows_silence = false;
   Sharing sharing = Sharing::Any;
   std::shared_ptr<Sharing> mark{};  // of its connection
@@ -166,12 +167,14 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   [[nodiscard]] std::size_t sharing_streams() const;
   [[nodiscard]] bool may_spread(std::size_t limit) const;
   [[nodiscard]] bool is_congested() const { return congested_until != MonoTime{} && loop.turn_began() < congested_until; }
-  [[nodiscard]] std::size_t stale_dials() const;
+  [[nodiscard]] std::size_t stale_dials(MonoTime begun_before = kNever) const;
   void connected(std::uint64_t id, Result<std::unique_ptr<ByteStream>> result);
   void freed(Kept& one);
   void closed(Kept& one, const Status& why);
   void serve_waiting();
   void fail_waiting(const Error& why);
+  void dial_timed_out(const Error& why, Duration lasted);
+  void time_out_waiting();
   void check_waiting();
   void report_silence();
   void waited_too_long();
@@ -195,6 +198,7 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   };
   std::list<Dial> connecting;  // the oldest first
   std::uint64_t next_id = 0;
+  std::optional<Error> dial_timeout;  // the latest
   MonoTime spread_at{};          // not before
   MonoTime use_blocked_until{};  // after a failed dial
   MonoTime congested_until{};
@@ -363,19 +367,24 @@ void HttpClientPool::Core::forget_abandoned() {
   swept_size = waiting.size();
 }
 
-std::size_t HttpClientPool::Core::stale_dials() const {
+std::size_t HttpClientPool::Core::stale_dials(MonoTime begun_before) const {
   if (options.connect_silence == Duration::zero() || connecting.empty()) return 0;
-  const auto fresh = std::ranges::find_if(connecting, [this, now = loop.now()](const Dial& dial) { return now - dial.began < options.connect_silence; });
+  const auto fresh = std::ranges::find_if(connecting, [&, now = loop.now()](const Dial& dial) {
+    return now - dial.began < options.connect_silence || dial.began >= begun_before;
+  });
   return static_cast<std::size_t>(std::distance(connecting.begin(), fresh));
 }
 
-// HTTP/2: the kernel repeats a SYN less and less often, so a dial that takes long gets a successor.
+// The kernel repeats a SYN less and less often, so a dial that takes long gets a successor. With HTTP/1.1, that applies
+// only to a dial that an earlier request has left behind.
 void HttpClientPool::Core::connect_more() {
   forget_abandoned();
   if (waiting.empty() || waits_for_settings() || find_open(Http2Load::Waking) != nullptr || (silent && loop.now() < redial_at)) return;
   std::size_t wanted = waiting.size();
   if (options.version == HttpPoolOptions::Version::Http2)
     wanted = std::clamp<std::size_t>(wanted / kStreamsMax, 1, kParallelDialsMax) + std::min(stale_dials(), kStaleDialsMax);
+  else
+    wanted += std::min(stale_dials(waiting.front()->since), kStaleDialsMax);
   while (connecting.size() < wanted && connecting.size() + sessions.size() < options.connections_max) connect_one();
 }
 
@@ -389,6 +398,7 @@ void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<By
   const auto keep = shared_from_this();
   const auto found = std::ranges::find(connecting, id, &Dial::id);
   loop.defer([gone = std::move(found->handle)] {});  // it is calling
+  const MonoTime began = found->began;
   const auto later = connecting.erase(found);
   // A gap can also make dials fail. A direct client would wait on its open connection.
   if (!result.ok() && silent && std::ranges::any_of(sessions, [](const auto& one) { return one->session->load() == Http2Load::Silent; })) {
@@ -399,6 +409,7 @@ void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<By
   if (!result.ok()) {
     if (!sessions.empty()) spread_at = use_blocked_until = loop.now() + options.spread_pause;
     serve_waiting();
+    if (result.error().code == Code::Timeout) return dial_timed_out(result.error(), loop.now() - began);
     return fail_waiting(result.error());
   }
   sessions.push_front(std::make_unique<Kept>(*this, std::move(*result)));
@@ -418,17 +429,37 @@ void HttpClientPool::Core::fail_waiting(const Error& why) {
   connect_more();
 }
 
+// The dial may be older than the requests that wait for it. Each of them gets as much time as the dial had.
+void HttpClientPool::Core::dial_timed_out(const Error& why, Duration lasted) {
+  dial_timeout = why;
+  // HTTP/1.1: the others wait for a slot, not for a dial.
+  const std::size_t count = options.version == HttpPoolOptions::Version::Http2 ? waiting.size() : std::min(waiting.size(), connecting.size() + 1);
+  for (std::size_t n = 0; n < count; ++n) waiting[n]->times_out_at = std::min(waiting[n]->times_out_at, waiting[n]->since + lasted);
+  time_out_waiting();
+  connect_more();
+  if (!waiting.empty() && waiting.front()->times_out_at < wait_timer.deadline()) wait_timer.start_at(waiting.front()->times_out_at);
+}
+
+void HttpClientPool::Core::time_out_waiting() {
+  while (!waiting.empty() && waiting.front()->times_out_at <= loop.now()) {
+    const auto one = std::move(waiting.front());
+    waiting.pop_front();
+    give_up(*one, *dial_timeout);
+  }
+}
+
 void HttpClientPool::Core::check_waiting() {
   const auto keep = shared_from_this();
   serve_waiting();  // a blocked connection does not report that it has recovered
   const bool stale = stale_dials() != 0;
   if (stale && options.version == HttpPoolOptions::Version::Http2) silent = true;
   if (stale || silent) report_silence();
+  time_out_waiting();
   waited_too_long();
   connect_more();
   if (waiting.empty()) return;
   const bool polls = !connecting.empty() || options.connect_silence != Duration::zero();
-  wait_timer.start_at(polls ? loop.now() + kWaitPollInterval : waiting.front()->until);
+  wait_timer.start_at(std::min(waiting.front()->times_out_at, polls ? loop.now() + kWaitPollInterval : waiting.front()->until));
 }
 
 // Those that know already are at the front.
