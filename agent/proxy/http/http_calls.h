@@ -104,9 +104,22 @@ class HttpCalls final : net::HttpServerObserver {
   // Whether the request may use or create a login that belongs to a connection.
   [[nodiscard]] bool is_login(const net::HttpRequest& head) const { return login_ != nullptr || carries_connection_login(head.headers); }
 
- private:
-  friend class HttpCall;
+  // For HttpCall.
+  void share_server(net::HttpStream& server, std::size_t piece_bytes);
+  // The caller's unread responses exceed the agent's whole budget, so it may start no more requests.
+  [[nodiscard]] bool overflows() const { return share_ != nullptr && share_->overflows(); }
+  void sent(std::size_t bytes);
+  void received(std::size_t bytes);
+  void count_retry(bool granted);
+  void switched(const HttpCall& call, net::HttpConnection client, net::HttpConnection server, InstanceUse use, BreakerPlace place);
+  void finished(const HttpCall& call, const EndReport& report);
+  [[nodiscard]] bool is_ending() const { return ending_; }
+  // Asks the client to send its next requests on a new connection.
+  void ask_to_reconnect() {
+    if (session_) session_->shut_down(kNever);
+  }
 
+ private:
   // Requests that ended normally in this turn of the loop. They are published after their responses were sent.
   struct Completed : Recycled {
     std::size_t references = 0;
@@ -121,16 +134,6 @@ class HttpCalls final : net::HttpServerObserver {
   void go_away();
   void follow_frontend();
   [[nodiscard]] bool limits_connections() const;  // the service does
-
-  // For HttpCall.
-  void share_server(net::HttpStream& server, std::size_t piece_bytes);
-  // The caller's unread responses exceed the agent's whole budget, so it may start no more requests.
-  [[nodiscard]] bool overflows() const { return share_ != nullptr && share_->overflows(); }
-  void sent(std::size_t bytes);
-  void received(std::size_t bytes);
-  void count_retry(bool granted);
-  void switched(const HttpCall& call, net::HttpConnection client, net::HttpConnection server, InstanceUse use, BreakerPlace place);
-  void finished(const HttpCall& call, const EndReport& report);
 
   // Once for each request, at its end: count(), then publish().
   void record(const HttpCall& call, const EndReport& report);

@@ -162,6 +162,7 @@ std::optional<EndReport> OutboundConnection::pin_instance() {
   if (!route) return EndReport{ReasonCode::NoRoute, fmt::format("no instance of {} in the mesh has the address that was dialed", destination_), {}};
   pinned_ = route->instance;
   port_ = std::move(route->port);
+  captured_ = route->captured;
   return std::nullopt;
 }
 
@@ -436,13 +437,15 @@ void OutboundConnection::try_agent(const MeshEndpoint& endpoint) {
 
 // A replacement for a dead instance may be registered while the connection waits.
 void OutboundConnection::recheck_alternatives() {
+  if (captured_.port != 0 && tries_->dial != nullptr && tries_->dial->is_connecting())
+    worker_.report_unreachable(captured_, destination_, source_, ReasonCode::HostTimeout);
   if (!tries_->waits || tries_->dial == nullptr || tries_->dial->maybe_delivered()) return;
   // The client has probably given up, so `problems` must learn of it now. Its bytes are still delivered: it may only have half-closed.
   if (client_ended_ && tries_->dial->is_connecting()) {
     count_call(ReasonCode::HostTimeout);
     call_state_ = CallState::None;
   }
-  if (decide_retry({Setback::Kind::Silent}) == RetryAction::Wait) return tries_->recheck->start_after(worker_.limits().attempt_time);
+  if (!tries_->attempts.has_other(worker_.selector(), asked(), worker_.loop().now())) return tries_->recheck->start_after(worker_.limits().attempt_time);
   tries_->waits = false;
   tries_->dial->cancel();
   on_dial_failed({ReasonCode::HostTimeout, "timed out waiting for the destination agent", {}});
@@ -513,15 +516,10 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool native) {
   if (!client_ended_ && early_.size() < kEarlyBytesMax) client_->resume_reading();
 }
 
-RetryAction OutboundConnection::decide_retry(const Setback& setback) {
-  const MonoTime now = worker_.loop().now();
-  const bool has_alternative = setback.kind == Setback::Kind::Silent && tries_->attempts.has_other(worker_.selector(), asked(), now);
-  return tries_->retry.decide(setback, {.now = now, .out_of_time = now >= tries_->deadline, .has_alternative = has_alternative}).action;
-}
-
 void OutboundConnection::attempt_failed(EndReport report, const Setback& setback) {
   if (port_ == kAnyPort && (report.reason == ReasonCode::PortUnknown || report.reason == ReasonCode::ConnectRefused)) return try_next_target(std::move(report));
   worker_.metrics().attempt_failed(destination_, report.reason);
+  if (captured_.port != 0) worker_.report_unreachable(captured_, destination_, source_, report.reason);
   const MonoTime now = worker_.loop().now();
   inbound_slot_.reset();
   const bool full = report.reason == ReasonCode::ConnectionLimit;  // the instance is healthy: no ejection or failover
@@ -529,7 +527,7 @@ void OutboundConnection::attempt_failed(EndReport report, const Setback& setback
     Candidates::rest(tries_->attempts.chosen().use, now + kFullInstanceRest);
   else if (tries_->attempts.candidates().failed(tries_->attempts.chosen().use, now - tries_->began, now))
     worker_.report_ejection(destination_, tries_->attempts.endpoint().instance_id, "unreachable", report);
-  const RetryAction action = decide_retry(setback);
+  const RetryAction action = tries_->retry.decide(setback, {.now = now}).action;  // next_attempt() checks the deadline
   if (action == RetryAction::Fail) return refuse(std::move(report));
   tries_->last_failure = std::move(report);
   tries_->retry_due = true;

@@ -93,7 +93,6 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   void recheck_alternatives();
   void local_connected(Result<std::unique_ptr<net::ByteStream>> result, model::ProxyProtocol header);
   void attempt_failed(EndReport report, const Setback& setback = {Setback::Kind::Unreachable});
-  [[nodiscard]] RetryAction decide_retry(const Setback& setback);
   void refuse(EndReport report);
   void no_longer_pending();
   [[nodiscard]] std::string with_caller(std::string text) const;

@@ -45,7 +45,7 @@ void HttpCall::attempt_reset(net::HttpReset reset) {
   if (recover(setback, report, moves || blamed ? Blame::Instance : Blame::No)) return;
   if (!code) return refuse(report);
   if (!blamed) feedback().returned_error();
-  if ((refused || calls_.from_.is_agent()) && reset_client(*code, report)) return;
+  if ((refused || calls_.origin().is_agent()) && reset_client(*code, report)) return;
   is_grpc() ? break_off(std::move(report), grpc_meaning_of(*code)) : refuse(report);
 }
 
@@ -56,7 +56,7 @@ void HttpCall::response_lost(net::HttpReset reset) {
   if (has_expired()) return break_off(std::move(report), Code::Timeout);
   if (!reset.code) return response_.abort_unavailable(report) ? finish(report) : cut(report);
   // The caller's agent derives the status, and names the application's code in the message.
-  const bool forwards = calls_.from_.is_agent() && is_grpc() && !response_.has_ended() &&
+  const bool forwards = calls_.origin().is_agent() && is_grpc() && !response_.has_ended() &&
                         reset.code != net::Http2Error::RefusedStream;
   if (!forwards || !reset_client(*reset.code, report))
     break_off(std::move(report), grpc_meaning_of(*reset.code));
@@ -70,27 +70,28 @@ void HttpCall::server_silent() {
   const LocalInstance* instance = local_instance();
   const net::Endpoint* address = instance == nullptr ? nullptr : find_dial(*instance, {});
   if (address == nullptr || instance->limits.connect_timeout != Duration{}) return;
-  timeouts_.set_silence(current_.asked + usual_dial_time(calls_.worker_.limits(), *instance, *address));
+  timeouts_.set_silence(current_.asked + usual_dial_time(calls_.worker().limits(), *instance, *address));
   arm_timer();
 }
 
 void HttpCall::reconsider_silence() {
   const EndReport report = silence_report(current_);
   const bool delivered = !server_->waits();
-  if (calls_.from_.direction == Direction::Inbound) {
+  if (calls_.origin().direction == Direction::Inbound) {
     // The source decides, so the request is returned unless it has no other instance. It may keep only
     // kReplayBytesMax of a body, and more may be on its way than has arrived. A gRPC stream may never end,
     // but its source keeps more.
     const bool returnable =
         body_.is_replayable() && (has_whole_request() || (is_grpc() && sent() <= kReplayBytesMax / 2));
-    if (!delivered && returnable && calls_.from_.is_agent() && !request_.head.headers.get(kRetriesHeader))
+    if (!delivered && returnable && calls_.origin().is_agent() && !request_.head.headers.get(kRetriesHeader))
       refuse(report);
     return;
   }
+  report_unreachable(report.reason);
   if (awaits_response() && recover({Setback::Kind::Silent, delivered}, report)) return;
   feedback().avoid_instance(report);
   if (delivered || !body_.is_replayable()) return;
-  timeouts_.set_silence(now() + calls_.worker_.limits().attempt_time);  // another instance may be registered
+  timeouts_.set_silence(now() + calls_.worker().limits().attempt_time);  // another instance may be registered
   arm_timer();
 }
 
@@ -139,6 +140,7 @@ void HttpCall::out_of_time(EndReport report) {
 // ---- recovery: RetryPolicy decides, and the call carries it out ----
 
 void HttpCall::not_delivered(Setback::Kind kind, const EndReport& why) {
+  report_unreachable(why.reason);
   if (recover({kind}, why)) return;
   server_.reset();
   current_.release();
@@ -184,14 +186,14 @@ bool HttpCall::recover(const Setback& setback, const EndReport& why, Blame blame
       if (!MESH_MUTANT(ProxyBackoffKeepsTried)) instances_.start_over();
       enter(Phase::Delayed);
       if (!MESH_MUTANT(ProxyBackoffBodyNotHeld)) hold_body();
-      wake_at(now() + retry_.backoff(calls_.worker_.rng()));
+      wake_at(now() + retry_.backoff(calls_.worker().rng()));
       break;
   }
   return true;
 }
 
 RetryFacts HttpCall::retry_facts(const Setback& setback, ReasonCode reason) {
-  WorkerContext& worker = calls_.worker_;
+  WorkerContext& worker = calls_.worker();
   const bool silent = setback.kind == Setback::Kind::Silent;
   const bool reached = setback.delivered || setback.kind == Setback::Kind::Failed;
   const bool timed_out = reason == ReasonCode::HostTimeout || reason == ReasonCode::ConnectTimeout;
@@ -209,8 +211,8 @@ RetryFacts HttpCall::retry_facts(const Setback& setback, ReasonCode reason) {
       .has_alternative = silent && has_other_instance(),
       .hedged = hedge_ && hedge_->may_answer(),
       .retries_max = terms().retries,
-      .budget =
-          stranded || terms().retries == 0 ? nullptr : &worker.selector().retries(calls_.from_.destination)};
+      .budget = stranded || terms().retries == 0 ? nullptr
+                                                 : &worker.selector().retries(calls_.origin().destination)};
 }
 
 void HttpCall::move_on(const EndReport& why, bool may_return) {
@@ -220,8 +222,8 @@ void HttpCall::move_on(const EndReport& why, bool may_return) {
   may_return ? instances_.postpone()
              : instances_.exclude(was_reached(why.reason) || why.reason == ReasonCode::ConnectionLimit);
   last_failure_ = std::make_unique<EndReport>(why);
-  if (calls_.from_.direction == Direction::Inbound ||
-      !instances_.may_go_on(calls_.worker_.limits().attempts_max))
+  if (calls_.origin().direction == Direction::Inbound ||
+      !instances_.may_go_on(calls_.worker().limits().attempts_max))
     return start_over();
   feedback().end_span(why);
   attempt();

@@ -23,11 +23,12 @@ HttpCall::HttpCall(HttpCalls& calls, std::unique_ptr<net::HttpStream> client, ne
     : calls_(calls),
       request_{std::move(request)},
       client_(std::move(client)),
-      response_(client_,
-                calls.from_.is_agent() ? ResponseWriter::Client::Agent : ResponseWriter::Client::Application,
-                request_, stages_.filters, *calls.metrics_),
-      record_(calls.worker_.loop().turn_began()),
-      timeouts_(calls.from_.direction == Direction::Outbound),
+      response_(
+          client_,
+          calls.origin().is_agent() ? ResponseWriter::Client::Agent : ResponseWriter::Client::Application,
+          request_, stages_.filters, calls.metrics()),
+      record_(calls.worker().loop().turn_began()),
+      timeouts_(calls.origin().direction == Direction::Outbound),
       ends_(ends) {
   client_->set_observer(&client_side_);
 }
@@ -43,7 +44,7 @@ HttpCall::~HttpCall() {
 void HttpCall::start() {
   StageContext context = stage_context();
   // Behind an ingress, all its clients share one quota, so a rejection would mostly hit those that do read.
-  if (calls_.overflows() && !(calls_.from_.is_agent() && ingress_client_ip(context)))
+  if (calls_.overflows() && !(calls_.origin().is_agent() && ingress_client_ip(context)))
     return refuse({ReasonCode::Overloaded,
                    "the caller's unread responses exceed this agent's buffer budget (limits.buffer_mib)",
                    {}});
@@ -80,7 +81,7 @@ void HttpCall::await_service(const std::string& name, UniqueFunction<void()> the
     enter(Phase::Preparing);
     failure ? refuse(*failure) : next();
   };
-  WorkerContext& worker = calls_.worker_;
+  WorkerContext& worker = calls_.worker();
   loading_ =
       std::make_unique<ServiceWait>(worker.loop(), worker.loader(), std::set{name}, std::move(done), what,
                                     deadline() == kNever ? worker.limits().silence_timeout : Duration{});
@@ -132,8 +133,8 @@ void HttpCall::await_filter() {
       verdict = answered_with({.status = 408}, ReasonCode::InvalidRequest, body.error().message);
     filter_resumed(std::move(verdict));
   };
-  WorkerContext& worker = calls_.worker_;
-  body_.collect({worker.collected_bodies(), quota_holder(*worker.snapshot(), calls_.from_, request_),
+  WorkerContext& worker = calls_.worker();
+  body_.collect({worker.collected_bodies(), quota_holder(*worker.snapshot(), calls_.origin(), request_),
                  filter.body_bytes_max(), request_.head.headers, done});
 }
 
@@ -178,13 +179,13 @@ void HttpCall::attempt() {
 }
 
 Step HttpCall::open(StageContext& context) {
-  if (calls_.from_.refusal) return context.respond(*calls_.from_.refusal);
+  if (calls_.origin().refusal) return context.respond(*calls_.origin().refusal);
   return local_response_ ? context.respond(*local_response_) : stages_.on_attempt(context);
 }
 
 // Handles the responses of the stages that mean that no instance can be tried yet.
 bool HttpCall::defer_attempt(const StageContext& context) {
-  WorkerContext& worker = calls_.worker_;
+  WorkerContext& worker = calls_.worker();
   if (stages_.caller_wait == HttpStages::CallerWait::Due) {
     stages_.caller_wait = HttpStages::CallerWait::Over;
     current_.instance.clear();  // nothing is authorized yet, so there is nothing to recheck
@@ -197,7 +198,7 @@ bool HttpCall::defer_attempt(const StageContext& context) {
                                      });
     return true;
   }
-  const std::string& source = calls_.from_.source.text();
+  const std::string& source = calls_.origin().source.text();
   const bool uncertified = context.response->reason == ReasonCode::NoIdentity &&
                            worker.loader().expects_certificate(source, now());
   if (uncertified || instances_.needs_load()) {
@@ -316,9 +317,9 @@ void HttpCall::request_data(ByteView data) {
 void HttpCall::outgrow_replay(std::size_t bytes) {
   if (response_.takes_grpc_errors() && !body_.outgrows(bytes, kGrpcReplayBytesMax)) return;
   const bool delivered = is_remote() ? current_.delivered : !server_->waits();
-  if (delivered || calls_.from_.direction == Direction::Inbound) return body_.forbid_replay();
-  WorkerContext& worker = calls_.worker_;
-  body_.retain(bytes, worker.retained_bodies(), quota_holder(*worker.snapshot(), calls_.from_, request_));
+  if (delivered || calls_.origin().direction == Direction::Inbound) return body_.forbid_replay();
+  WorkerContext& worker = calls_.worker();
+  body_.retain(bytes, worker.retained_bodies(), quota_holder(*worker.snapshot(), calls_.origin(), request_));
 }
 
 // The destination's agent reports the delivery of a large body with a probe (docs/internals/formats/http.md).
@@ -326,7 +327,7 @@ void HttpCall::note_delivery() {
   if (sent() <= kReplayBytesMax || current_.delivered || is_remote() || server_->waits()) return;
   current_.delivered = true;
   body_.end_retention();
-  if (calls_.from_.is_agent() && awaits_response()) client_->probe(nullptr);
+  if (calls_.origin().is_agent() && awaits_response()) client_->probe(nullptr);
 }
 
 void HttpCall::ServerSide::on_probe(net::Http2Probe probe) {
@@ -345,11 +346,11 @@ void HttpCall::request_ended(net::HttpHeaders trailers) {
   body_.set_ended(true);
   if (is_finished()) return;
   if (!trailers.fields().empty())
-    sanitize_trailers(*calls_.worker_.snapshot(), calls_.from_, request_, trailers);
+    sanitize_trailers(*calls_.worker().snapshot(), calls_.origin(), request_, trailers);
   for (const auto& filter : stages_.filters) filter->change_request_trailers(trailers);
   for (const auto& filter : stages_.filters) filter->on_request_end(trailers);
   if (ends_ && !has_switched()) return;
-  record_.on_request_end(calls_.worker_.loop().turn_began());
+  record_.on_request_end(calls_.worker().loop().turn_began());
   if (!MESH_MUTANT(ProxyReplayLosesTrailers)) body_.trailers() = trailers;
   server_->end(std::move(trailers));
   if (phase_ == Phase::Forwarding) return await_answer();
@@ -379,7 +380,8 @@ void HttpCall::client_left(std::string why) {
   if (instance_has_all()) feedback().given_up();
   // The pool reports silence that it already knows immediately, so a client that is just impatient is not
   // counted.
-  if (waits_in_silence() && took() >= calls_.worker_.limits().dial_time) return cut(silence_report(current_));
+  if (waits_in_silence() && took() >= calls_.worker().limits().dial_time)
+    return cut(silence_report(current_));
   cut({ReasonCode::ResetBySource, std::move(why), {}});
 }
 
@@ -396,7 +398,7 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   const auto there =
       is_remote() ? parse_times(answer.headers.get(net::kTimesHeader).value_or("")) : std::nullopt;
   answer.headers.remove(net::kTimesHeader);
-  if (!answer.headers.get("date")) answer.headers.add("date", calls_.worker_.http().date());
+  if (!answer.headers.get("date")) answer.headers.add("date", calls_.worker().http().date());
   record_.on_response(refusal);
   const ResponseWriter::Head head{answer.status, ends, ends ? grpc_status_in(answer.headers) : std::nullopt,
                                   stages_.route.cookie()};
@@ -404,6 +406,7 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
   if (refusal || is_instance_failure(answer.status, grpc) ||
       is_retried(settings(), terms(), answer.status, grpc)) {
     if (recover_from_error(answer, grpc)) return;
+    if (refusal && fail_as_connection({*refusal, {}, {}, current_.endpoint})) return;
   } else {
     feedback().succeeded(there);
     if (answer.status >= 400) feedback().returned_error();
@@ -420,7 +423,7 @@ void HttpCall::answered(net::HttpResponse&& answer, bool ends) {
     const ReasonCode reason = refusal.value_or(ReasonCode::AnswerTimeout);
     response_.translate_error(answer, {reason, refusal_text(reason, current_.endpoint), {}});
   }
-  if (calls_.worker_.taps().any_for_headers()) record_.keep_response_headers(answer.headers);
+  if (calls_.worker().taps().any_for_headers()) record_.keep_response_headers(answer.headers);
   feedback().report_times(answer.headers, there);
   // The application's connection is not the client's, so its closing matters only to an upload or a client
   // bound to it.
@@ -434,7 +437,7 @@ bool HttpCall::recover_from_error(const net::HttpResponse& answer, int grpc_stat
   if (refusal && may_go_elsewhere(*refusal)) {
     const AcceptTimeout timeout{answer.headers.get(kLimitHeader) == kFinalTimeoutMark,
                                 instances_.has_returned(), now() - current_.began};
-    not_delivered(refusal == ReasonCode::ConnectTimeout ? setback_kind(timeout, calls_.worker_.limits())
+    not_delivered(refusal == ReasonCode::ConnectTimeout ? setback_kind(timeout, calls_.worker().limits())
                                                         : Setback::Kind::Unreachable,
                   {*refusal, refusal_text(*refusal, current_.endpoint), {}, current_.endpoint});
     return true;
@@ -477,7 +480,7 @@ void HttpCall::switch_protocol(net::HttpResponse answer) {
   body_.set_ended(false);  // the end of a body is not that of the other protocol
   feedback().succeeded();
   if (net::is_websocket(request_.head)) response_.follow_websocket();
-  if (calls_.ending_) go_away();
+  if (calls_.is_ending()) go_away();
   // It now has the limits of a connection, not of a request.
   if (const LocalInstance* instance = local_instance()) timeouts_.set_idle_time(instance->timeouts.idle);
   timeouts_.set_deadline(kNever);
@@ -510,13 +513,14 @@ void HttpCall::answer_complete(net::HttpHeaders trailers) {
 // ---- the end ----
 
 void HttpCall::recheck() {
+  if (hedge_ && is_remote()) hedge_->recheck();
   const auto decision = is_remote() || stages_.access.undecided ? std::nullopt : reauthorize();
   if (auto rejection = decision ? Admission::recheck(*decision) : std::nullopt)
     is_grpc() ? break_off(std::move(*rejection), Code::Denied) : cut(*rejection);
 }
 
 std::optional<model::Decision> HttpCall::reauthorize() {
-  if (calls_.worker_.admission().awaits_regexes(calls_.from_.source, service())) return std::nullopt;
+  if (calls_.worker().admission().awaits_regexes(calls_.origin().source, service())) return std::nullopt;
   StageContext context = stage_context();
   return decide_access(context, server_ != nullptr);
 }
@@ -524,12 +528,13 @@ std::optional<model::Decision> HttpCall::reauthorize() {
 // With a response of the proxy's own.
 void HttpCall::refuse(const EndReport& report) {
   body_.discard();
+  if (fail_as_connection(report)) return;
   // gRPC clients repeat a refused call on another connection, as they do when a server shuts down.
   const bool gone =
       report.reason == ReasonCode::ConnectRefused || report.reason == ReasonCode::InstanceUnknown;
-  if (gone && calls_.from_.direct && is_grpc() && reset_client(net::Http2Error::RefusedStream, report))
+  if (gone && calls_.origin().direct && is_grpc() && reset_client(net::Http2Error::RefusedStream, report))
     return;
-  response_.respond(report, {calls_.worker_.http().date(), !has_whole_request(), server_ != nullptr});
+  response_.respond(report, {calls_.worker().http().date(), !has_whole_request(), server_ != nullptr});
   finish(report);
 }
 
@@ -552,9 +557,9 @@ bool HttpCall::reset_client(net::Http2Error code, const EndReport& report) {
   // gRPC's C core repeats only calls that a GOAWAY excludes. At a direct port, the GOAWAY also makes the
   // client's only retry avoid this instance.
   const bool reconnects =
-      calls_.from_.direct || (response_.client() == ResponseWriter::Client::Application && is_grpc());
-  if (code == net::Http2Error::RefusedStream && reconnects && calls_.session_ && !has_own_connection())
-    calls_.session_->shut_down(kNever);
+      calls_.origin().direct || (response_.client() == ResponseWriter::Client::Application && is_grpc());
+  if (code == net::Http2Error::RefusedStream && reconnects && !has_own_connection())
+    calls_.ask_to_reconnect();
   if (!response_.reset(code, report.reason)) return false;
   finish(report);
   return true;
@@ -596,10 +601,10 @@ void HttpCall::let_go() {
 
 // ---- for the steps above, and for the stages and filters ----
 
-void HttpCall::hold_body() { body_.hold(calls_.worker_.loop(), client_side_); }
+void HttpCall::hold_body() { body_.hold(calls_.worker().loop(), client_side_); }
 
 void HttpCall::moved() {
-  if (timeouts_.has_idle_time()) timeouts_.on_traffic(calls_.worker_.loop().turn_began());
+  if (timeouts_.has_idle_time()) timeouts_.on_traffic(calls_.worker().loop().turn_began());
 }
 
 void HttpCall::wake_at(MonoTime step) {
@@ -610,7 +615,7 @@ void HttpCall::wake_at(MonoTime step) {
 void HttpCall::arm_timer() {
   const MonoTime next = timeouts_.next(current_.deadline);
   if (next == kNever && !timer_) return;
-  if (!timer_) timer_.emplace(calls_.worker_.loop(), recycled([this] { time_passed(); }));
+  if (!timer_) timer_.emplace(calls_.worker().loop(), recycled([this] { time_passed(); }));
   timer_->start_at(next);
 }
 
@@ -629,19 +634,19 @@ void HttpCall::speak_grpc() {
 }
 
 bool HttpCall::has_other_instance() {
-  return instances_.has_other(calls_.worker_.selector(), selection_of(stage_context()), now());
+  return instances_.has_other(calls_.worker().selector(), selection_of(stage_context()), now());
 }
 StageContext HttpCall::stage_context() {
-  return {calls_.worker_, calls_, calls_.from_, *this, request_, current_, instances_};
+  return {calls_.worker(), calls_, calls_.origin(), *this, request_, current_, instances_};
 }
-const ServiceName& HttpCall::service() const { return instances_.service(calls_.from_.destination); }
+const ServiceName& HttpCall::service() const { return instances_.service(calls_.origin().destination); }
 const LocalInstance* HttpCall::local_instance() const {
-  return find_instance(*calls_.worker_.snapshot(), current_.instance, service().text());
+  return find_instance(*calls_.worker().snapshot(), current_.instance, service().text());
 }
 bool HttpCall::has_expired() const { return deadline() != kNever && timeouts_.is_at_deadline(now()); }
 Duration HttpCall::took() const {
   return (has_switched() ? current_.answered : now()) - record_.arrived_at();
 }
-MonoTime HttpCall::now() const { return calls_.worker_.loop().now(); }
+MonoTime HttpCall::now() const { return calls_.worker().loop().now(); }
 
 }  // namespace mesh::proxy

@@ -49,7 +49,13 @@ void HttpHedge::time_out() {
   server_.reset();
 }
 
-// Policy may have changed since it was asked: HttpCalls::recheck() looks at the call's own instance.
+// Another host checks its own instances.
+void HttpHedge::recheck() {
+  if (server_ == nullptr || now_.instance.empty()) return;
+  if (const auto decision = call_.reauthorize(); decision && !decision->allowed) give_up();
+}
+
+// While a changed policy is being compiled, recheck() has not decided yet.
 bool HttpHedge::may_answer() {
   if (server_ == nullptr || now_.instance.empty()) return server_ != nullptr;
   const auto decision = call_.reauthorize();

@@ -28,6 +28,8 @@ class HttpHedge final : public net::HttpStreamObserver {
   [[nodiscard]] bool is_open() const { return server_ != nullptr; }  // the other try
   // It is also still allowed.
   [[nodiscard]] bool may_answer();
+  // Cancels the other try if policy no longer allows it.
+  void recheck();
   // The call's own try has failed: the other one is its own now, and is waited for. REQUIRES may_answer().
   // was_slow: its instance may be tried again, should the other one be no better.
   void take_over(bool was_slow);
