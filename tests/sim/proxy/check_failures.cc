@@ -10,6 +10,9 @@ namespace {
 
 using Kind = Trouble::Kind;
 
+// The silence counts from the last packet, so calls are promised only this much.
+constexpr Duration kSurvivedOutage = seconds(10);
+
 constexpr int kGrpcCancelled = 1;
 constexpr int kGrpcDeadlineExceeded = 4;
 constexpr int kGrpcPermissionDenied = 7;
@@ -166,8 +169,9 @@ class Causes {
   }
 
   void add_trouble(const Trouble& trouble) {
-    const Duration lasted =
-        std::min(end_, trouble.during.until + seconds(4)) - trouble.during.from + seen_.slack;
+    // Each call gets the full time, even if the trouble or a connection attempt is older.
+    const Duration lasted = std::min(end_, trouble.during.until + kRedialTime) -
+                            std::max(trouble.during.from, seen_.request.start) + seen_.slack;
     const Duration connect_timeout = settings_.instance_connect_timeout;
     switch (trouble.kind) {
       case Kind::Refuses:
@@ -180,15 +184,16 @@ class Causes {
       case Kind::Gap:
         return add_silence("HOST_TIMEOUT", false);
       case Kind::Lost:
-        add_silence("HOST_TIMEOUT", true);
-        return add_lost_host();
+        add_silence("HOST_TIMEOUT", lasted >= kSilenceTime);
+        if (end_ >= trouble.during.from + kSurvivedOutage) add_lost_host();
+        return;
       case Kind::Cut:
         return add_lost_host();
       case Kind::Drain:
         return add_drain(trouble);
       case Kind::Denied:
         add(true, {"DENIED_BY_INTENTION", 403, kGrpcPermissionDenied});
-        if (seen_.request.start > trouble.during.from) return;
+        if (seen_.request.start > trouble.during.from + seen_.tick) return;
         add(true, {"NO_LONGER_ALLOWED", 403, kGrpcPermissionDenied, true});
         return add_reset(kGrpcPermissionDenied);
       default:
@@ -217,8 +222,8 @@ class Causes {
 bool is_reported_as(const Evidence& seen, const Failure& failure) {
   const Call& call = seen.call;
   if (call.end == Call::End::Complete) {
-    const bool same_reason = call.reason == failure.reason || call.reason == "NO_LONGER_ALLOWED" ||
-                             (call.served_by && call.reason == "RESET_BY_DESTINATION");
+    const bool same_reason =
+        call.reason == failure.reason || (call.served_by && call.reason == "RESET_BY_DESTINATION");
     if (call.served_by && !failure.cuts) return false;
     if (!seen.is(Protocol::Grpc)) return same_reason && call.status == failure.status;
     return same_reason && call.status == 200 && call.grpc_status == failure.grpc_status;

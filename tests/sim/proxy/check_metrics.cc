@@ -78,15 +78,18 @@ void count_failed_attempts(const Evidence& seen, Range& failed) {
 void check_metrics(const Record& record) {
   if (record.scenario.protocol == Protocol::Tcp) return;
   Range requests;
+  Range retries;
   Range failed;
   bool all_visible = record.scenario.settings.instance_connections_max == 0;
   for (const Call& call : record.history.calls) {
     const Evidence seen(record, call);
     requests.add(call.responded_at != kNoTime || !call.arrivals.empty(), true);
+    retries.most += seen.retries();
     count_failed_attempts(seen, failed);
     all_visible = all_visible && seen.is_calm() && !seen.may_have_unseen_attempts();
   }
   requests.check(record.counts.requests, "requests");
+  retries.check(record.counts.retries, "retries");  // the count excuses missing retries
   if (all_visible) failed.check(record.counts.failed_attempts, "failed attempts");
 }
 

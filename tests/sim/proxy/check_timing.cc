@@ -84,6 +84,15 @@ void check_declined_upload(const Evidence& seen) {
     broken(Invariant::Integrity, call, "its upload was broken after status {}", call.status);
 }
 
+// On a shared HTTP/2 connection, the rest of an upload waits for the responses to other requests.
+Time others_answered_at(const Evidence& seen, const Arrival& arrival) {
+  Time time{};
+  for (const Call& other : seen.record.history.calls)
+    if (&other != &seen.call && std::ranges::count(other.arrivals, arrival.instance, &Arrival::instance) != 0)
+      time = std::max(time, other.ended_at);
+  return time;
+}
+
 void check_upload(const Evidence& seen, const Arrival& arrival) {
   const Call& call = seen.call;
   const bool is_accepted = call.end == Call::End::Complete && !call.grpc_status && call.status < 300 &&
@@ -93,9 +102,8 @@ void check_upload(const Evidence& seen, const Arrival& arrival) {
   if (arrival.broken_at != kNoTime) return;
   const Time due = std::max(call.upload.ended_at, arrival.at + arrival.reply.read_pause) + seen.slack;
   const bool may_idle = seen.settings.idle_timeout + seen.settings.instance_idle_timeout != Duration{};
-  // On a shared connection, the rest of an upload waits for the responses to other requests.
-  const bool may_wait =
-      seen.is(Protocol::Http2) && arrival.responded_at < due && seen.record.history.calls.size() > 1;
+  const bool may_wait = seen.is(Protocol::Http2) && arrival.responded_at < due &&
+                        arrival.request_ended_at <= others_answered_at(seen, arrival) + seen.slack;
   if (arrival.request_ended_at != kNoTime
           ? may_wait || arrival.request_ended_at <= due
           : may_idle || seen.deadline_may_have_passed(due) || seen.instance_may_have_timed_out(arrival, due))

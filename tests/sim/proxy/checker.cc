@@ -19,11 +19,7 @@ void check_denial(const Evidence& seen, const Trouble& denial) {
       broken(Invariant::Policy, call, "it reached an application although it was denied");
     // An agent may have received a complete response, and only be waiting for the client to read it.
     const bool runs = arrival.at < denial.during.from && arrival.reply.read_pause == Duration{};
-    // An attempt that a hedge has set aside is checked again only when it responds.
-    const bool set_aside =
-        seen.may_be_hedged() &&
-        !(call.served_by && &call.arrivals[*call.served_by] == &arrival && call.responded_at < denied.until);
-    if (runs && !set_aside && arrival.over_at() > denied.from + seen.slack)
+    if (runs && arrival.over_at() > denied.from + seen.slack)
       broken(Invariant::Policy, call, "it continued after it was denied");
   }
 }

@@ -9,7 +9,6 @@ using Kind = Trouble::Kind;
 constexpr Duration kUploadTime = seconds(30);
 constexpr std::size_t kUploadBytesPerSecond = 16 * 1024;
 constexpr std::size_t kHeldBytes = 8 * 1024;  // an agent takes at least so much of a request that waits
-constexpr Duration kRedialTime = seconds(4);  // a connection attempt can outlast its obstacle by this much
 
 // Calls share connections, so all bodies of the run count.
 Duration transfer_time(const Record& record, Duration delay) {

@@ -15,6 +15,9 @@ inline constexpr std::size_t kInstancesTriedMax = 3;
 inline constexpr Duration kSilenceTime = seconds(30);
 inline constexpr Duration kHalfCloseTime = milliseconds(700);
 
+// A connection attempt can outlast its obstacle by this much.
+inline constexpr Duration kRedialTime = seconds(4);
+
 struct Record {
   const Scenario& scenario;
   const History& history;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "tests/sim/proxy/invariant.h"
+
 namespace mesh::proxy_sim {
 namespace {
 
@@ -17,7 +19,11 @@ Kernel::Kernel(Network& on_network, Duration turn_max) : network(on_network), tu
   current_kernel = this;
 }
 
-Kernel::~Kernel() { current_kernel = nullptr; }
+Kernel::~Kernel() {
+  current_kernel = nullptr;
+  if (std::ranges::any_of(files_, [](const File& file) { return file.socket != nullptr; }))
+    report_broken(Invariant::Leak, "a socket has outlived its agent");
+}
 
 Kernel* Kernel::current() { return current_kernel; }
 
@@ -40,10 +46,6 @@ void Kernel::close(int descriptor) {
   if (file.socket != nullptr) file.socket->close();
   file = {};
   watched_.erase(descriptor);
-}
-
-std::size_t Kernel::open_sockets() const {
-  return std::ranges::count_if(files_, [](const File& file) { return file.socket != nullptr; });
 }
 
 int Kernel::epoll_control(int operation, int descriptor, const epoll_event* event) {

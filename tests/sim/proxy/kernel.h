@@ -35,7 +35,6 @@ class Kernel {
   // Null for a descriptor of the real kernel.
   [[nodiscard]] File* find(int descriptor);
   void close(int descriptor);
-  [[nodiscard]] std::size_t open_sockets() const;
 
   int epoll_control(int operation, int descriptor, const epoll_event* event);
   // Runs the simulation until a descriptor is ready or the time has passed. The order of events is random.

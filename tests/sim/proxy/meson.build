@@ -17,6 +17,10 @@ proxy_sim = executable('proxy_sim', 'agents.cc', 'handshake.cc', 'main.cc', 'sna
 # A seed takes under 5 ms unoptimized, and about three times that with sanitizers.
 seeds = get_option('b_sanitize') == 'none' ? '10000' : '3000'
 test('sim_proxy', proxy_sim, args: ['--stop-at-failure', '--seeds', seeds], suite: 'sim', timeout: 300)
+# Rare orderings that were once faults. A change to the generator needs new seeds here.
+foreach name, seed : {'inherited_dial': '165981', 'denied_hedge': '77622'}
+  test('sim_proxy_' + name, proxy_sim, args: ['--first', seed, '--seeds', '1'], suite: 'sim')
+endforeach
 test('sim_proxy_is_deterministic', proxy_sim, args: ['--stop-at-failure', '--first', '100001', '--seeds', '200', '--twice'],
   suite: 'sim', timeout: 300)
 test('sim_proxy_more_seeds', proxy_sim, args: ['--stop-at-failure', '--first', '10001', '--seeds', '30000'],

@@ -93,7 +93,7 @@ void Run::settle() {
     const bool lost = trouble.kind == Trouble::Kind::Lost;
     if (lost || trouble.kind == Trouble::Kind::Gap || trouble.kind == Trouble::Kind::QueueFull)
       until =
-          std::max(until, lost ? trouble.during.from + kKeepaliveTime : trouble.during.until + seconds(4));
+          std::max(until, lost ? trouble.during.from + kKeepaliveTime : trouble.during.until + kRedialTime);
   }
   do {
     agents_.run(until + kSettleTime - clock_.now());
