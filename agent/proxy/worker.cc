@@ -29,6 +29,16 @@ void Worker::take(ProxySnapshotPtr snapshot) {
     context_.loader().on_snapshot();
   if (before->demand != now.demand) report_services_in_use();
   if (udp_) udp_->on_snapshot();
+  if (refusals_ && before->endpoints != now.endpoints) refusals_->on_snapshot();
+}
+
+void Worker::track_refusals(RefusalTracker::Observer observer, std::vector<PinnedDial> inherited) {
+  refusals_ = std::make_unique<RefusalTracker>(context_, connections_.port_polls(), std::move(observer),
+                                               std::move(inherited));
+}
+
+void Worker::suspect(const PinnedDial& dial, model::ReasonCode reason) {
+  if (refusals_) refusals_->suspect(dial, reason);
 }
 
 std::vector<model::PairCounts> Worker::take_calls() {
@@ -44,6 +54,7 @@ std::vector<model::PairCounts> Worker::take_calls() {
 void Worker::stop_accepting() {
   listeners_.close_all();
   if (udp_) udp_->stop();
+  refusals_.reset();  // its last list stays in effect for a successor
 }
 
 void Worker::update_endpoints(const EndpointTable& before) {

@@ -72,6 +72,14 @@ InboundSlot WorkerContext::force_inbound_slot(const LocalInstance& instance) {
   return std::make_shared<const BreakerPlace>(std::move(counter), BreakerKind::Connections);
 }
 
+void WorkerContext::report_unreachable(const net::Address& dialed, const ServiceName& service,
+                                       const CallerName& source, model::ReasonCode reason) const {
+  using enum model::ReasonCode;
+  const bool down = reason == ConnectRefused || reason == HostUnreachable || reason == HostTimeout;
+  if (down && budgets_.on_unreachable)
+    budgets_.on_unreachable({dialed, service.text(), source.text()}, reason);
+}
+
 void WorkerContext::report_ejection(const std::string& service, const std::string& endpoint,
                                     std::string_view cause, const EndReport& failure) {
   metrics().ejected(service, cause);

@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <filesystem>
 
+#include "agent/capture/refusing.h"
 #include "base/clock.h"
 #include "base/os/fd.h"
 #include "base/os/file.h"
@@ -77,6 +78,24 @@ KnownAddresses known_addresses(const std::vector<agent::RegisteredAddress>& all,
     out.emplace(key, is_led(one.address.ip, exceptions) ? MeshTarget::of(one.mesh) : MeshTarget{});
   }
   return out;
+}
+
+std::vector<net::Address> refusing_addresses(const std::string& run_folder) {
+  std::vector<net::Address> addresses;
+  for (const proxy::PinnedDial& dial : agent::read_refusing(run_folder)) addresses.push_back(dial.address);
+  return addresses;
+}
+
+// An address that is not captured stays as it is. With `only_in`, so does one that those programs do not refuse now.
+void mark_refusing(KnownAddresses& known, const std::vector<net::Address>& refusing, const CapturePrograms* only_in = nullptr) {
+  for (const net::Address& address : refusing) {
+    for (const std::uint32_t flag : {0U, DialledAddress::kCaptureOnly}) {
+      DialledAddress key = DialledAddress::of(address);
+      key.port |= flag;
+      const auto found = known.find(key);
+      if (found != known.end() && found->second.ip != 0 && (only_in == nullptr || only_in->refuses(key))) found->second = MeshTarget::refusing();
+    }
+  }
 }
 
 agent::RangesByHost led_ranges(agent::RangesByHost ranges, const std::vector<net::IpNetwork>& exceptions) {
@@ -263,6 +282,28 @@ Status Capture::apply_callers() {
   return status_of(programs_.put_callers(find_callers(list, net::CgroupTree::read(places_.cgroup_root), Mode::SkLookup)));
 }
 
+Status Capture::apply_refusals(bool lift) {
+  if (mode_ == Mode::None || (!enforced_.capture && refused_.empty())) return {};
+  std::vector<net::Address> wanted = lift ? std::vector<net::Address>() : refusing_addresses(places_.run_folder);
+  if (refused_is_current_ && refused_ == wanted) return {};
+  refused_is_current_ = false;
+  MESH_TRY(lock, lock_folder(folder_of(places_.list_path)));
+  MESH_TRY(list, effective_list());
+  if (list.targets.empty()) return {};  // another process has just removed the rules
+  if (mode_ == Mode::Nftables) {
+    MESH_TRY_STATUS(nft_refuse(wanted));
+  } else {
+    const auto all = registered();
+    if (!all || !all->addresses_known) return {};
+    KnownAddresses known = known_addresses(all->addresses, list.exceptions);
+    mark_refusing(known, wanted);
+    MESH_TRY_STATUS(status_of(programs_.put_addresses(known)));
+  }
+  refused_ = std::move(wanted);
+  refused_is_current_ = true;
+  return {};
+}
+
 Status Capture::apply_list(const CaptureList& list) {
   list_ = list;
   users_.merge(saved_.users());
@@ -303,6 +344,7 @@ Status Capture::unblock_egress() {
 Status Capture::apply_rules(const CaptureList& list) {
   watched_groups_.clear();
   enforced_ = {};
+  if (!refused_.empty()) refused_is_current_ = false;
   if (list.egress.empty()) MESH_TRY_STATUS(unblock_egress());
   mode_ = Mode::None;
   const Status removed = list.targets.empty() ? remove_nftables_capture(places_) : Status();
@@ -346,6 +388,7 @@ Status Capture::apply_programs(const CaptureList& list, const std::optional<agen
   CapturePrograms::Rules rules{.egress = list.egress, .all_addresses = registered.has_value()};
   if (registered) rules.addresses = known_addresses(registered->addresses, list.exceptions);
   if (registered && mode_ == Mode::SkLookup) {
+    mark_refusing(rules.addresses, refusing_addresses(places_.run_folder), &programs_);
     rules.hosts = led_ranges(registered->ranges, list.exceptions);
     for (const agent::RegisteredAddress& one : registered->addresses) rules.hosts.try_emplace(one.address.ip);
   }

@@ -48,7 +48,15 @@ void CaptureWatch::start() {
   egress_.look(capture_->egress(), failure_, guarded_, capture_->has_rules(), capture_->has_captures());  // whatever is refused from now on is reported
 }
 
-void CaptureWatch::on_readable() { apply(read_changes()); }
+void CaptureWatch::on_readable() {
+  apply(read_changes());
+  follow_refusals();
+}
+
+void CaptureWatch::follow_refusals(bool lift) {
+  if (const Status applied = capture_->apply_refusals(lift); !applied.ok())
+    LOG_WARN("cannot update the captured addresses that refuse connections", {"cause", applied.error()});
+}
 
 void CaptureWatch::retry() {
   if (failing() || capture_->mode() == Mode::Nftables) apply(Change::All);
@@ -88,6 +96,7 @@ void CaptureWatch::apply(Change change) {
 
 bool CaptureWatch::look(MonoTime now) {
   if (now < next_look_) return false;
+  follow_refusals();  // the agent's list may have expired
   const WallTime changed = change_of_resolvers();
   if (changed != std::exchange(resolvers_changed_, changed) || capture_->missing_user_appeared() || (failing() && now >= next_retry_))
     apply(Change::All);
@@ -107,6 +116,7 @@ void CaptureWatch::apply_all() {
   const Status by_port = registered ? guard_.put(registered->guards) : Status();
   const Status& guarded = by_port.ok() ? by_owner : by_port;
   report(capture_->apply());
+  follow_refusals();
   next_retry_ = mono_now() + kEnforceRetryInterval;
   if (!registered) return;
   // Spares most hosts a disk write at each change of the catalog.

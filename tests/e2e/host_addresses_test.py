@@ -130,9 +130,11 @@ class Test(CapturingMesh):
         expect(f"reaches only db on {self.two.name}" in text and f"db on {self.one.name}" not in text, text)
 
     def no_retry_or_failover(self):
-        for port, result in ((7000, "reset"), (7001, "CONNECT_REFUSED")):
+        for port in (7000, 7001):
             self.processes["two", port].stop()
-            expect(self.call(self.two.host.address, port) == [result], f"port {port} failed over")
+            results = self.call(self.two.host.address, port)
+            expect(set(results) <= {"reset", REFUSED}, f"port {port} returned {results}")
+            self.await_result(self.two.host.address, port, REFUSED)
             self.serve(self.two, "two", port, "0.0.0.0")
             self.await_result(self.two.host.address, port, "two")
 

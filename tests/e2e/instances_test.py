@@ -172,11 +172,14 @@ class Test(CapturingMesh):
     def no_failover(self):
         member = self.members[1]
         member.process.stop(signal.SIGKILL)
-        for address in (member.name, member.host.host.address):
+        # A captured caller gets no status from the mesh.
+        failures = {member.name: ["CONNECT_REFUSED", "reset"], member.host.host.address: ["reset"]}
+        for address, expected in failures.items():
             results = self.call(address, member.port)
-            expect(results == ["CONNECT_REFUSED", "reset"], f"{address} returned {results}")
+            expect(results == expected, f"{address} returned {results}")
         member.start()
-        self.await_own_responses(member, member.name)
+        for address in failures:
+            self.await_own_responses(member, address)
 
     def subsets_do_not_apply(self):
         self.apply(kind="service-resolver", name="store", default_subset="two",

@@ -2,10 +2,15 @@
 #include <cstdint>
 #include <string_view>
 
+#include "agent/capture/refusing.h"
 #include "agent/capture/registered.h"
 #include "base/check.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  if (const auto refusing = mesh::agent::parse_refusing({reinterpret_cast<const char*>(data), size}); refusing.ok()) {
+    const auto again = mesh::agent::parse_refusing(to_text(*refusing));
+    CHECK(again.ok() && again->written == refusing->written && again->dials == refusing->dials);
+  }
   const auto taken = mesh::agent::parse_registered({reinterpret_cast<const char*>(data), size});
   if (!taken.ok()) return 0;
   const auto back = mesh::agent::parse_registered(to_text(*taken));

@@ -26,7 +26,7 @@ std::optional<InstanceRoute> captured_route(const ServiceEndpoints& service, con
     if (best == nullptr || direct.preference > best->preference) best = &direct;
   }
   if (best == nullptr) return std::nullopt;
-  return InstanceRoute{best->instance, best->port};
+  return InstanceRoute{best->instance, best->port, best->registered};
 }
 
 // Clustered applications advertise the port that they listen on, so it precedes the service's mesh ports.

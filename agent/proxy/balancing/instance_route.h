@@ -14,7 +14,8 @@ namespace mesh::proxy {
 
 struct InstanceRoute {
   model::InstanceHash instance = model::kAnyInstance;
-  std::string port;  // its name
+  std::string port;         // its name
+  net::Address captured{};  // the registered address that the client dialed; port 0 for an instance name
 };
 
 // Where capture sends connections for a registered address of a service with DialedDirectly. The result is

@@ -33,6 +33,7 @@ struct HttpOrigin {
   net::Address frontend{};                          // outbound: selects `pinned`; port 0 if none
   std::optional<net::IpAddress> container_ip{};     // outbound: set if the client is in a container
   std::string node_id{};                            // inbound: from the client's certificate
+  net::Address captured{};                          // outbound: the address of `pinned`, or port 0
 
   // Only agents get the protocol extensions and headers of docs/internals/formats/http.md.
   [[nodiscard]] bool is_agent() const { return direction == Direction::Inbound && direct == nullptr; }

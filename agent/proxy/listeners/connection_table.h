@@ -9,6 +9,7 @@
 
 #include "agent/proxy/limits/refusals.h"
 #include "agent/proxy/listeners/connection.h"
+#include "agent/proxy/probe/port_watch.h"
 #include "agent/proxy/udp/context.h"
 #include "agent/proxy/worker_context.h"
 
@@ -22,6 +23,7 @@ class ConnectionTable {
   [[nodiscard]] Rounds& rounds() { return rounds_; }
   [[nodiscard]] Refusals& refusals() { return refusals_; }
   [[nodiscard]] UdpContext& udp() { return udp_; }
+  [[nodiscard]] PortPolls& port_polls() { return port_polls_; }
   // Inbound connections that have not named a service yet, by remote host.
   [[nodiscard]] Places& pending() { return pending_; }
   // A slot of pending() for a connection that is already counted as open.
@@ -54,6 +56,7 @@ class ConnectionTable {
   void drain(Scope scope, MonoTime deadline, UniqueFunction<void()> on_drained);
   // No new request starts in this process, and those in flight have until the deadline.
   void hold(MonoTime deadline);
+  [[nodiscard]] bool is_held() const { return held_until_.has_value(); }
   [[nodiscard]] bool hold_expired() const { return held_until_ && worker_.loop().now() >= *held_until_; }
   // Applies a running drain() or hold() to a connection that has just changed protocol.
   void tell_if_ending(Connection& connection) const;
@@ -69,6 +72,7 @@ class ConnectionTable {
   Refusals refusals_{worker_.loop(), std::min(kRefusalsWaitingMax, worker_.limits().connections_max / 16)};
   Places pending_;
   UdpContext udp_{worker_};
+  PortPolls port_polls_;
   struct Entry {
     std::unique_ptr<Connection> connection;
     std::uint64_t number;  // in the order of add()

@@ -40,7 +40,8 @@ struct HttpState {
   F(21, std::optional<DirectTarget>, direct, "Direct", "set if its listener leads to one instance") \
   F(22, std::string, listener, "Listener", "the address of its ingress listener; empty: none") \
   F(23, std::string, frontend, "Frontend", "the address that selected the pinned instance; empty: none") \
-  F(24, std::string, container_ip, "ContainerIP", "of its client; empty: that is in no container", kOmitEmpty)
+  F(24, std::string, container_ip, "ContainerIP", "of its client; empty: that is in no container", kOmitEmpty) \
+  F(25, std::string, captured, "Captured", "the registered address that selected the pinned instance; empty: none", kOmitEmpty)
 struct ConnectionState {
   MESH_MESSAGE(ConnectionState, MESH_CONNECTION_STATE_FIELDS)
 };

@@ -11,6 +11,7 @@
 #include "agent/proxy/listeners/connection.h"
 #include "agent/proxy/balancing/service_loader.h"
 #include "agent/proxy/transport/preface.h"
+#include "agent/proxy/probe/port_watch.h"
 #include "agent/proxy/probe/responder.h"
 #include "agent/proxy/transport/program_dial.h"
 #include "net/socket/tcp.h"
@@ -46,6 +47,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   void preface_read(ByteView rest);
   void call(const Preface& preface);
   void serve_probe(const Preface& preface);
+  void serve_watch(const Preface& preface);
   void serve_udp(const LocalInstance* instance, const std::string& port, const ClientIp& client);
   void wind_down() override;
   void dialled(Result<std::unique_ptr<net::ByteStream>> result);
@@ -65,6 +67,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   std::unique_ptr<net::Timer> timer_;
   std::unique_ptr<ProgramDial> connect_;
   std::unique_ptr<ProbeResponder> probe_;
+  std::unique_ptr<PortWatch> watch_;
   std::unique_ptr<InboundUdpTunnel> udp_;
   FrameReader reader_;
   Bytes early_;  // of the calling program, until its destination is connected

@@ -3,9 +3,11 @@
 
 #include <map>
 #include <memory>
+#include <string>
 #include <vector>
 
 #include "base/persistent_map.h"
+#include "base/time.h"
 #include "model/service/instance_name.h"
 #include "model/service/port_ranges.h"
 #include "net/address.h"
@@ -21,6 +23,18 @@ struct RegisteredAddress {
   friend auto operator<=>(const RegisteredAddress&, const RegisteredAddress&) = default;
 };
 using RegisteredAddresses = std::vector<RegisteredAddress>;  // sorted
+
+// A captured connection to the registered address of a pinned instance (probe/refusal_tracker.h).
+struct PinnedDial {
+  net::Address address;
+  std::string service;
+  std::string caller;
+
+  friend bool operator==(const PinnedDial&, const PinnedDial&) = default;
+};
+// Addresses that one host watches and refuses because their instances are down.
+inline constexpr std::size_t kRefusingAddressesMax = 256;
+inline constexpr Duration kRefusalRenewInterval = seconds(1);
 
 // BPF capture sends a connection to a port in a range to this network plus the number of the dialed host, and
 // keeps the port. The next network is for a caller whose egress policy forbids the direct connection.

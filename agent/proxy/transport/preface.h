@@ -37,7 +37,8 @@ inline constexpr std::size_t kStatusRuleBytesMax = 128;
   F(4, std::string, traceparent, "Traceparent", "W3C trace context", kOmitEmpty)                             \
   F(5, std::string, probe_instance, "ProbeInstance", "replaces Instance in a probe", kOmitEmpty)                \
   F(6, bool, waits, "Waits", "the source has no other instance to try", kOmitEmpty) \
-  F(7, std::string, udp_instance, "UDPInstance", "replaces Instance in a UDP tunnel", kOmitEmpty)
+  F(7, std::string, udp_instance, "UDPInstance", "replaces Instance in a UDP tunnel", kOmitEmpty) \
+  F(8, bool, watch, "Watch", "the probe asks only whether the port refuses connections, and for how long", kOmitEmpty)
 struct Preface {
   MESH_MESSAGE(Preface, MESH_PREFACE_FIELDS)
 };
@@ -58,7 +59,8 @@ struct ApplicationReport {
   F(2, std::string, text, "Text", "for people", kOmitEmpty)                                                  \
   F(3, std::string, rule, "Rule", "id of the intention that refused", kOmitEmpty)                            \
   F(4, std::optional<ApplicationReport>, probe, "Probe", "set if a probe was accepted")                      \
-  F(5, bool, probe_aware, "ProbeAware", "the agent recognized a probe", kOmitEmpty)
+  F(5, bool, probe_aware, "ProbeAware", "the agent recognized a probe", kOmitEmpty)                            \
+  F(6, bool, watching, "Watching", "another status follows", kOmitEmpty)
 struct PrefaceStatus {
   MESH_MESSAGE(PrefaceStatus, MESH_PREFACE_STATUS_FIELDS)
 };

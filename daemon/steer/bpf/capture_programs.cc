@@ -111,6 +111,8 @@ Trouble CapturePrograms::put_callers(const Callers& callers) {
   return make_equal(pin("users"), callers.users);
 }
 
+Trouble CapturePrograms::put_addresses(const KnownAddresses& addresses) { return put_all(pin("addresses"), addresses); }
+
 Status CapturePrograms::remove() {
   std::error_code failure;
   if (!std::filesystem::exists(folder_, failure)) return {};
@@ -120,6 +122,12 @@ Status CapturePrograms::remove() {
   std::filesystem::remove_all(folder_, failure);
   ::rmdir(bpf_folder_.c_str());  // where nothing else of ours is in it
   return failure ? Status(io_error(folder_, failure.value())) : Status();
+}
+
+bool CapturePrograms::refuses(const DialledAddress& address) const {
+  const UniqueFd addresses(bpf_obj_get(pin("addresses").c_str()));
+  MeshTarget to;
+  return addresses && bpf_map_lookup_elem(addresses.get(), &address, &to) == 0 && to == MeshTarget::refusing();
 }
 
 Result<std::optional<CaptureCounts>> CapturePrograms::counts() const {

@@ -33,6 +33,9 @@ struct MeshTarget {
   std::uint32_t ip = 0;
   std::uint32_t port = 0;
   static MeshTarget of(const net::Address& mesh);
+  // Port 0 of loopback. No socket can listen there, so the kernel refuses the connection.
+  static MeshTarget refusing() { return of({net::IpAddress::loopback(), 0}); }
+  friend bool operator==(const MeshTarget&, const MeshTarget&) = default;
 };
 enum class CaptureRule : std::uint32_t { Silent, Never, Always };
 inline constexpr std::uint32_t kFreeEgress = 1;  // the number of no policy
@@ -69,8 +72,11 @@ class CapturePrograms {
   [[nodiscard]] Trouble put(const Rules& rules, const std::string& cgroup_root);
   // Changes the callers alone. REQUIRES that programs are in force.
   [[nodiscard]] Trouble put_callers(const Callers& callers);
+  // Changes these addresses alone. REQUIRES that programs are in force.
+  [[nodiscard]] Trouble put_addresses(const KnownAddresses& addresses);
   // Detaches at once and leaves nothing. Fine if there is nothing.
   [[nodiscard]] Status remove();
+  [[nodiscard]] bool refuses(const DialledAddress& address) const;
   // Nothing: not in force. Denied: this user may not read it.
   [[nodiscard]] Result<std::optional<CaptureCounts>> counts() const;
 

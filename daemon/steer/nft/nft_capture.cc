@@ -28,10 +28,24 @@ add rule {0} dialled ip daddr . tcp dport @addresses4 goto callers
 add rule {0} dialled ip6 daddr . tcp dport @addresses6 goto callers
 )";
 
+// Captured connections pass this chain on their way to the agent. The sets keep their elements.
+constexpr std::string_view kRefusals = R"(add set {0} refusing4 {{ type ipv4_addr . inet_service; }}
+add set {0} refusing6 {{ type ipv6_addr . inet_service; }}
+add chain {0} refusals
+flush chain {0} refusals
+add rule {0} refusals ip daddr . tcp dport @refusing4 reject with tcp reset
+add rule {0} refusals ip6 daddr . tcp dport @refusing6 reject with tcp reset
+add rule {0} refusals goto to_agent
+)";
+
 constexpr std::string_view kRemoval = R"(flush chain {0} dialled
 flush chain {0} callers
 delete chain {0} dialled
 delete chain {0} callers
+flush chain {0} refusals
+delete chain {0} refusals
+delete set {0} refusing4
+delete set {0} refusing6
 delete set {0} addresses4
 delete set {0} addresses6
 delete counter {0} captured
@@ -39,7 +53,7 @@ delete counter {0} captured
 
 std::string caller_command(const std::string& match, const CallerRule& rule) {
   if (rule.capture == CaptureRule::Silent) return {};
-  const char* const verdict = rule.capture == CaptureRule::Never ? "accept" : "counter name captured goto to_agent";
+  const char* const verdict = rule.capture == CaptureRule::Never ? "accept" : "counter name captured goto refusals";
   return fmt::format("add rule {} callers {} {}\n", kNftCaptureTable, match, verdict);
 }
 
@@ -61,14 +75,14 @@ std::uint64_t count_addresses(int version) {
 
 }  // namespace
 
-std::string nft_address_commands(std::string_view table, const std::vector<net::Address>& addresses) {
+std::string nft_address_commands(std::string_view table, const std::vector<net::Address>& addresses, std::string_view set) {
   std::string out;
   for (const int version : {4, 6}) {
     std::string elements;
     for (const net::Address& one : addresses)
       if (one.ip.is_v4() == (version == 4)) elements += fmt::format("{} . {},\n", one.ip.to_string(), one.port);
-    out += fmt::format("flush set {} addresses{}\n", table, version);
-    if (!elements.empty()) out += fmt::format("add element {} addresses{} {{\n{}}}\n", table, version, elements);
+    out += fmt::format("flush set {} {}{}\n", table, set, version);
+    if (!elements.empty()) out += fmt::format("add element {} {}{} {{\n{}}}\n", table, set, version, elements);
   }
   return out;
 }
@@ -99,7 +113,7 @@ Status nft_capture(const Callers& callers, const net::CgroupTree& tree,
                    const std::optional<std::vector<net::Address>>& addresses, const agent::RangesByHost& ranges) {
   std::vector<UniqueFd> inherited;
   MESH_TRY(rules, nft_caller_commands(callers, tree, caller_command, inherited));
-  std::string commands = fmt::format(kSkeleton, kNftCaptureTable) + rules;
+  std::string commands = fmt::format(kSkeleton, kNftCaptureTable) + fmt::format(kRefusals, kNftCaptureTable) + rules;
   if (addresses) commands += nft_address_commands(kNftCaptureTable, *addresses);
   for (const auto& [ip, host] : ranges)
     commands += fmt::format("add rule {} dialled {} goto callers\n", kNftCaptureTable, agent::nft_range_match(ip, host.ports));
@@ -109,8 +123,14 @@ Status nft_capture(const Callers& callers, const net::CgroupTree& tree,
 
 Status nft_capture_remove() {
   if (!captured_total()) return {};
-  const auto removed = nft_run(fmt::format(kRemoval, kNftCaptureTable));
+  // The rules of an older release lack some of the objects.
+  const auto removed = nft_run(fmt::format(kRefusals, kNftCaptureTable) + fmt::format(kRemoval, kNftCaptureTable));
   return removed.ok() ? Status() : Status(removed.error());
+}
+
+Status nft_refuse(const std::vector<net::Address>& addresses) {
+  const auto applied = nft_run(nft_address_commands(kNftCaptureTable, addresses, "refusing"));
+  return applied.ok() ? Status() : Status(applied.error());
 }
 
 std::optional<CaptureCounts> nft_capture_counts() {

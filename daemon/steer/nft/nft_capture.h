@@ -16,13 +16,16 @@ namespace mesh::steer {
 [[nodiscard]] Status nft_capture(const Callers& callers, const net::CgroupTree& tree,
                                  const std::optional<std::vector<net::Address>>& addresses,
                                  const agent::RangesByHost& ranges = {});
+// Replaces the addresses to which captured connections are refused. Needs nft_capture() before.
+[[nodiscard]] Status nft_refuse(const std::vector<net::Address>& addresses);
 // Fine if nothing is captured.
 [[nodiscard]] Status nft_capture_remove();
 // Nothing: not in force, or this user may not see it.
 [[nodiscard]] std::optional<CaptureCounts> nft_capture_counts();
 
-// Commands that replace the contents of a table's sets addresses4 and addresses6.
-[[nodiscard]] std::string nft_address_commands(std::string_view table, const std::vector<net::Address>& addresses);
+// Commands that replace the contents of a table's sets SET4 and SET6.
+[[nodiscard]] std::string nft_address_commands(std::string_view table, const std::vector<net::Address>& addresses,
+                                               std::string_view set = "addresses");
 // One command per caller, in order of precedence. `inherited` must stay open until nft has run.
 using CallerCommand = std::string (*)(const std::string& match, const CallerRule& rule);
 [[nodiscard]] Result<std::string> nft_caller_commands(const Callers& callers, const net::CgroupTree& tree,

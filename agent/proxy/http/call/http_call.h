@@ -216,6 +216,12 @@ class HttpCall : public Recycled {
   void move_on(const EndReport& why, bool may_return);
   void start_over();
 
+  // Captured calls to a pinned instance, in captured_call.cc.
+  [[nodiscard]] bool is_captured_call();
+  void report_unreachable(model::ReasonCode reason);
+  // Ends the call with a connection error instead of a response. False if that does not apply.
+  [[nodiscard]] bool fail_as_connection(const EndReport& report);
+
   // The end.
   void refuse(const EndReport& report);
   void break_off(EndReport report, Code for_grpc);
