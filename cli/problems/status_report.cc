@@ -9,6 +9,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/names.h"
+#include "model/problems/problem_list.h"
 
 namespace mesh::cli {
 namespace {
@@ -54,8 +55,9 @@ class ProblemVerdicts {
     if (!report.problems.ok()) return;
     for (const model::Problem& problem : report.problems->problems) {
       raise(nodes_[problem.node], problem);
-      raise(services_[problem.service], problem);
-      for (const std::string& service : problem.services) raise(services_[service], problem);
+      if (!problem.denial) raise(services_[problem.service], problem);
+      for (const std::string& service : problem.services)
+        if (model::marks_service(problem, service)) raise(services_[service], problem);
     }
   }
 

@@ -8,6 +8,7 @@
 #include "base/text/utf8.h"
 #include "model/acl/credentials.h"
 #include "model/names.h"
+#include "model/problems/problem_list.h"
 #include "model/service/sidecar.h"
 
 namespace mesh::model {
@@ -138,9 +139,9 @@ void add_problems(HealthSummary& summary, const ProblemList* list) {
     const bool is_check = problem.kind == "check";
     const CheckStatus service_status =
         is_check && !problem.has_traffic && problem.rule != "flapping" ? CheckStatus::Passing : status;
-    add_effect(services, problem.service, problem, service_status);
+    if (!problem.denial) add_effect(services, problem.service, problem, service_status);
     for (const std::string& service : problem.services)
-      add_effect(services, service, problem, service_status);
+      if (marks_service(problem, service)) add_effect(services, service, problem, service_status);
     add_effect(nodes, problem.node, problem, is_check ? CheckStatus::Passing : status);
   }
   apply_effects(summary.services, services);

@@ -42,11 +42,11 @@ struct ProblemEvent {
 };
 
 #define MESH_PROBLEM_ACTION_FIELDS(F)                                                         \
-  F(1, std::string, kind, "Kind", "probe, undo, command or advice")                           \
+  F(1, std::string, kind, "Kind", "probe, allow, undo, command or advice")                    \
   F(2, std::string, text, "Text", "one sentence")                                             \
   F(3, std::string, command, "Command", "a shell command that works on any host", kOmitEmpty) \
-  F(4, std::string, source, "Source", "of a probe", kOmitEmpty)                               \
-  F(5, std::string, destination, "Destination", "of a probe", kOmitEmpty)                     \
+  F(4, std::string, source, "Source", "of a probe or allow", kOmitEmpty)                      \
+  F(5, std::string, destination, "Destination", "of a probe or allow", kOmitEmpty)            \
   F(6, std::uint64_t, change, "Change", "to undo", kOmitEmpty)
 struct ProblemAction {
   MESH_MESSAGE(ProblemAction, MESH_PROBLEM_ACTION_FIELDS)
@@ -78,6 +78,7 @@ struct SilenceMark {
   F(14, ListOf<ProblemEvent>, events, "Events", "just before it began; most likely cause first") \
   F(15, ListOf<ProblemAction>, actions, "Actions", "best first")                                 \
   F(16, std::optional<SilenceMark>, silence, "Silence", "set while it is silenced", kOmitEmpty)  \
+  F(17, bool, denial, "Denial", "Service denies a caller, and is not failing", kOmitEmpty)       \
   F(30, bool, has_traffic, "HasTraffic", "the text describes calls", kHidden)                    \
   F(31, ListOf<std::string>, named_services, "NamedServices", "also in the text", kHidden)       \
   F(32, ListOf<std::string>, named_nodes, "NamedNodes", "in the text", kHidden)                  \

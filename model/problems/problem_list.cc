@@ -55,6 +55,12 @@ bool affects_service(const Problem& problem, std::string_view service) {
   return matches(problem.service) || std::ranges::any_of(problem.services, matches);
 }
 
+bool marks_service(const Problem& problem, std::string_view service) {
+  const auto is_caller = [service](const AffectedCaller& caller) { return same_name(caller.name, service); };
+  return !problem.denial || !same_name(problem.service, service) ||
+         std::ranges::any_of(problem.callers, is_caller);
+}
+
 std::string problem_list_hash(const ProblemList& list) {
   std::vector<std::string> parts = list.unreported_nodes;
   for (const Problem& problem : list.problems) {

@@ -56,6 +56,9 @@ struct HostReport {
 void sanitize(HostReport& report);
 
 [[nodiscard]] bool affects_service(const Problem& problem, std::string_view service);
+// For a service that the problem affects: whether it lowers that service's status. A denial marks only the
+// callers.
+[[nodiscard]] bool marks_service(const Problem& problem, std::string_view service);
 
 // The value for `list.hash`. It ignores figures and times, which change with every step.
 [[nodiscard]] std::string problem_list_hash(const ProblemList& list);

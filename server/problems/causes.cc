@@ -4,6 +4,7 @@
 #include "base/text/scan.h"
 #include "model/policy/authorize.h"
 #include "model/routing/route_chain.h"
+#include "server/problems/denial_advice.h"
 #include "server/problems/problem_text.h"
 
 namespace mesh::server {
@@ -473,12 +474,8 @@ class SymptomDiagnosis {
     const std::string& limited = rule->rule == "circuit-breaker" ? symptom_.source : service_;
     if (rule->rule == "denied") {
       problem_.title = fmt::format("Calls from {} to {} are denied", symptom_.source, service_);
-      const std::string peer(model::ServiceKey::parse(service_).peer);
-      problem_.actions = {command_action(
-          "Review the intentions, and decide whether these calls should be allowed.", "intentions list")};
-      if (!peer.empty())
-        problem_.actions = {
-            advice_action(fmt::format("Ask the operators of peer {} to review their intentions.", peer))};
+      problem_.denial = true;
+      problem_.actions = denial_actions(context_.input, symptom_, reason_);
     } else if (is_among(rule->rule, "rate-limit circuit-breaker")) {
       if (catalog().config_entry(model::ConfigKind::ServiceDefaults, limited) != nullptr)
         problem_.actions = {command_action("Review the limit.", "config show service-defaults", limited)};
@@ -534,8 +531,8 @@ class SymptomDiagnosis {
   [[nodiscard]] bool concerns(const model::ProblemEvent& event) const {
     const auto names = [&](std::string_view name) { return lists(event, name) || lists(event, "*"); };
     if (is_among(event.kind, "intention grant"))
-      return (is_denial_reason(reason_) && names(service_) && names(symptom_.source)) ||
-             (mistyped_ != nullptr && names(mistyped_->destination) && names(mistyped_->source));
+      return (is_denial_reason(reason_) && rule_matches_pair(event, symptom_.source, service_)) ||
+             (mistyped_ != nullptr && rule_matches_pair(event, mistyped_->source, mistyped_->destination));
     const bool start_up =
         event.kind == "service" ? event.action == "created" : event.summary.ends_with("to passing.");
     if (start_up && event.time < symptom_.since - kRegistrationLead) return false;
@@ -614,7 +611,7 @@ class SymptomDiagnosis {
     if (event.change == 0) return;
     const std::string number = std::to_string(event.change);
     problem_.actions.push_back(command_action("Review the change.", "history show", number));
-    if (!event.undoable || rolled_back ||
+    if (!event.undoable || rolled_back || (problem_.denial && undo_exceeds_pair(event, symptom_)) ||
         std::ranges::count(context_.input.events, event.change, &model::ProblemEvent::change) > 1)
       return;
     model::ProblemAction undo =
@@ -687,6 +684,7 @@ class SymptomDiagnosis {
     const bool has_host = model::is_node_source(symptom_.source) || catalog().has_service(symptom_.source);
     if (registered && !reason_.empty() && has_host && !model::is_peer_key(symptom_.source))
       actions.push_back(probe_action(symptom_.source, service_, probe_host()));
+    if (problem_.denial) return;
     actions.push_back(command_action(fmt::format("Compare the calls by {}.", dimension_), "traffic", service_,
                                      "--by " + dimension_));
     if (registered && local && reason_.empty())

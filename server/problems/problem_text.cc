@@ -68,6 +68,12 @@ model::ProblemAction command_action(std::string text, std::string_view verb, std
   return action;
 }
 
+model::ProblemAction pair_action(std::string text, std::string_view verb, std::string_view source,
+                                 std::string_view destination) {
+  if (!is_safe_argument(destination)) return advice_action(std::move(text));
+  return command_action(std::move(text), verb, source, shell_word(destination));
+}
+
 model::ProblemAction advice_action(std::string text) { return {.kind = "advice", .text = std::move(text)}; }
 
 model::ProblemAction doctor_action(std::string_view node) {

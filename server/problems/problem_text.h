@@ -20,6 +20,9 @@ void add_name(std::vector<std::string>& names, std::string_view value);
 [[nodiscard]] model::ProblemAction command_action(std::string text, std::string_view verb,
                                                   std::string_view argument = {},
                                                   std::string_view options = {});
+// The same with two arguments.
+[[nodiscard]] model::ProblemAction pair_action(std::string text, std::string_view verb,
+                                               std::string_view source, std::string_view destination);
 [[nodiscard]] model::ProblemAction advice_action(std::string text);
 [[nodiscard]] model::ProblemAction doctor_action(std::string_view node);
 // Without `node`, the command selects any host of the source.

@@ -62,6 +62,7 @@ bool shows_details(model::Rights& rights, const model::Problem& problem) {
 }
 
 std::string reduced_title(const model::Problem& problem, std::string_view service) {
+  if (problem.denial) return fmt::format("Calls to or from {} are denied", service);
   if (problem.has_traffic)
     return fmt::format("Calls to or from {} are {}", service, problem.kind == "slow" ? "slow" : "failing");
   if (problem.rule == "finding") return fmt::format("A host of {} has a fault", service);
@@ -94,6 +95,7 @@ std::optional<model::Problem> reduced_problem(model::Rights& rights, const model
   reduced.kind = problem.kind;
   reduced.since = problem.since;
   reduced.has_traffic = problem.has_traffic;
+  reduced.denial = problem.denial;
   reduced.rule = "hidden";
   reduced.cause = "The details involve services, hosts or changes that this token cannot read.";
   return reduced;
@@ -105,6 +107,7 @@ void add_reduced_problem(std::vector<model::Problem>& visible, model::Problem re
   if (known == visible.end()) return visible.push_back(std::move(reduced));
   known->severity = std::max(known->severity, reduced.severity);
   known->since = std::min(known->since, reduced.since);
+  known->denial = known->denial && known->service == reduced.service;  // else it is also a denied caller
   known->services.insert(known->services.end(), reduced.services.begin(), reduced.services.end());
   trim_problem(*known);
 }

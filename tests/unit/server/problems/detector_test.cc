@@ -22,7 +22,8 @@ class GeneratedOutage {
       ++checked;
       CAPTURE(i);
       REQUIRE(is_listed());
-      REQUIRE_FALSE(mesh_.is_green("api"));
+      // A denial marks only the caller.
+      if (std::ranges::none_of(mesh_.problems, &model::Problem::denial)) REQUIRE_FALSE(mesh_.is_green("api"));
       REQUIRE_FALSE(mesh_.is_green("web"));
     }
     for (int i = 0; i < 20; ++i) step(false);

@@ -169,7 +169,7 @@ TEST_CASE("problems: a change is blamed only if it fits the symptom") {
     const model::Problem problem = mesh.incident(fail_with("mail", "DENIED_BY_INTENTION"));
     EXPECT_EQ(problem.rule, "denied");
     EXPECT(names(problem, "jobs -> mail"));
-    EXPECT_EQ(problem.actions.at(0).command, "meshctl intentions list");
+    EXPECT_EQ(problem.actions.at(0).command, "meshctl intentions allow jobs mail");
     EXPECT_EQ(problem.actions.at(2).kind, "undo");
   }
   SUBCASE("a coincidence") {

@@ -189,8 +189,10 @@ class Mesh {
     put(model::kTableConfig, model::config_key(entry.kind, entry.name), encode(entry));
   }
 
-  void allow(const std::string& source, const std::string& destination) {
+  void allow(const std::string& source, const std::string& destination,
+             std::vector<model::Permission> permissions = {}) {
     model::Intention rule;
+    rule.permissions = std::move(permissions);
     rule.id = source + destination;
     rule.source = source;
     rule.destination = destination;

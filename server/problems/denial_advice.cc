@@ -1,0 +1,94 @@
+#include "server/problems/denial_advice.h"
+
+#include <fmt/format.h>
+
+#include <string_view>
+
+#include "model/catalog/catalog.h"
+#include "model/names.h"
+#include "model/peering/service_key.h"
+#include "model/policy/authorize.h"
+#include "model/telemetry/flow.h"
+#include "server/problems/problem_text.h"
+
+namespace mesh::server {
+namespace {
+
+model::ProblemAction narrow_allow_action(const std::string& source, const std::string& destination) {
+  if (model::is_node_source(model::ServiceKey::parse(source).name))
+    return pair_action(
+        fmt::format("The caller belongs to no service. Give it an identity with 'meshctl adopt', "
+                    "or allow every such process of {} to call {}.",
+                    source, destination),
+        "intentions allow", source, destination);
+  model::ProblemAction action =
+      pair_action(fmt::format("If {} should call {}, allow that pair.", source, destination),
+                  "intentions allow", source, destination);
+  if (action.command.empty()) return action;
+  action.kind = "allow";
+  action.source = source;
+  action.destination = destination;
+  return action;
+}
+
+// Judges the current policy, because a problem outlasts its cause.
+model::ProblemAction intention_denial_action(const ProblemInput& input, const std::string& source,
+                                             const std::string& destination) {
+  if (!model::is_valid_caller(source))
+    return command_action("Review the intentions, and decide whether these calls should be allowed.",
+                          "intentions list");
+  const model::IntentionRules rules = model::rules_for(input.catalog, destination, input.now);
+  if (!rules.exports_to(source, destination))
+    return advice_action(
+        fmt::format("Export {} to the caller's peer if it should have access.", destination));
+  const model::Decision decision = rules.decide(source, destination);
+  if (decision.allowed)
+    return command_action(
+        "The policy now allows these calls. If they are still denied, check that every host "
+        "has applied it.",
+        "rollout");
+  // A plain allow would replace the rule's conditions.
+  const model::Intention* rule = decision.by_request ? input.catalog.intention(decision.rule) : nullptr;
+  if (rule != nullptr)
+    return pair_action("Compare the denied requests with the intention's conditions.", "intentions show",
+                       rule->source, rule->destination);
+  return narrow_allow_action(source, destination);
+}
+
+}  // namespace
+
+std::vector<model::ProblemAction> denial_actions(const ProblemInput& input, const Symptom& symptom,
+                                                 const FailureReason& reason) {
+  const std::string& destination = symptom.destination;
+  if (model::is_peer_key(destination))
+    return {advice_action(fmt::format("Ask the operators of peer {} to review their intentions.",
+                                      model::ServiceKey::parse(destination).peer))};
+  if (reason.in({ReasonCode::TokenRequired, ReasonCode::ClaimsNotAllowed}))
+    return {command_action("Compare the caller's token or key with what the intentions require.",
+                           "intentions list")};
+  if (reason.code == ReasonCode::DeniedByAuthorizer)
+    return {command_action("Find the external authorizer, and read its log.", "config show service-defaults",
+                           destination)};
+  if (reason.in({ReasonCode::CallerNotAllowed, ReasonCode::CallerAmbiguous}))
+    return {
+        advice_action("On the caller's host, compare the 'process' rule of its service with the calling "
+                      "process. 'meshctl whoami' shows a process's identity.")};
+  return {intention_denial_action(input, symptom.source, destination)};
+}
+
+bool rule_matches_pair(const model::ProblemEvent& event, std::string_view source,
+                       std::string_view destination) {
+  if (event.services.size() != 2) return false;
+  const auto matches = [](std::string_view pattern, std::string_view name) {
+    return pattern == model::kAnyService || model::same_name(pattern, name);
+  };
+  return matches(event.services[0], destination) &&
+         (matches(event.services[1], source) || event.services[1] == model::wildcard_for(source));
+}
+
+bool undo_exceeds_pair(const model::ProblemEvent& event, const Symptom& symptom) {
+  return event.kind == "intention" &&
+         !model::same_name(event.name, fmt::format("{} -> {}", symptom.source, symptom.destination));
+}
+
+}  // namespace mesh::server
