@@ -2,7 +2,7 @@
 
 namespace mesh::agent {
 
-void ApiJobs::run(std::unique_ptr<Call> call, Job job) {
+void ApiJobs::run(std::unique_ptr<Call> call, Job job, net::HttpResponse headers) {
   auto render = [write = std::move(job), pretty = call->target().flag("pretty")]() mutable -> Result<Bytes> {
     std::string body;
     JsonWriter out(body, {.pretty = pretty});
@@ -10,11 +10,11 @@ void ApiJobs::run(std::unique_ptr<Call> call, Job job) {
     if (pretty) body += '\n';
     return body;
   };
-  run(std::move(call), "application/json", std::move(render));
+  run(std::move(call), "application/json", std::move(render), std::move(headers));
 }
 
 void ApiJobs::run(std::unique_ptr<Call> call, const char* content_type,
-                  UniqueFunction<Result<Bytes>()> render) {
+                  UniqueFunction<Result<Bytes>()> render, net::HttpResponse headers) {
   auto ticket = queue_.reserve(call->caller().client);
   if (!ticket.ok()) return call->fail(ticket.error());
   auto has_room = [this, &waiting = *call] {
@@ -23,9 +23,9 @@ void ApiJobs::run(std::unique_ptr<Call> call, const char* content_type,
     waiting.fail(too_many_unread_responses(client));
     return false;
   };
-  auto send = [this, call = std::move(call), content_type](Result<Bytes> body) {
+  auto send = [this, call = std::move(call), content_type,
+               headers = std::move(headers)](Result<Bytes> body) mutable {
     if (!body.ok()) return call->fail(body.error());
-    net::HttpResponse headers;
     headers.headers.add("Content-Type", content_type);
     call->send(std::move(headers), bodies_.hold(call->caller().client, std::move(*body)));
   };

@@ -29,8 +29,9 @@ class ApiJobs {
         queue_(loop.ref(), net::WorkerPool::cpu(), {.what = "mesh-wide queries", .capacity = kApiJobsMax}) {}
 
   // Ends the call with the job's output or error, or with Overloaded.
-  void run(std::unique_ptr<Call> call, Job job);
-  void run(std::unique_ptr<Call> call, const char* content_type, UniqueFunction<Result<Bytes>()> render);
+  void run(std::unique_ptr<Call> call, Job job, net::HttpResponse headers = {});
+  void run(std::unique_ptr<Call> call, const char* content_type, UniqueFunction<Result<Bytes>()> render,
+           net::HttpResponse headers = {});
 
  private:
   ByteQuota& bodies_;
