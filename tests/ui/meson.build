@@ -7,7 +7,7 @@ endif
 test('lint_ui', requires, args: ['npm', '--', ui_build.full_path(), 'check', meson.current_build_dir()], suite: 'lint', timeout: 600, priority: 2)
 test('ui_reproducible', find_program('reproducible.sh'), args: [ui_build.full_path(), ui_bundle[0]],
   suite: ['lint', 'full'], timeout: 300)
-foreach group : ['journeys', 'views', 'editing', 'incident', 'accessibility']
+foreach group : ['journeys', 'views', 'editing', 'incident', 'protection', 'accessibility']
   test('ui_' + group, requires, args: [needs_bpf, '[browser]', 'npm', '--', files('ui_test.py'), build_root, group],
     depends: programs, suite: group == 'journeys' ? 'e2e' : ['e2e', 'full'], timeout: 600)
 endforeach

@@ -20,6 +20,7 @@ from harness import Daemon, Http, Steps, expect
 from incident import INCIDENT_STEPS
 from mesh import MeshHost, end, open_port
 from operations import OPERATION_STEPS
+from protection import a_denial_marks_the_caller, protect_and_undo, suggestions_and_http_rules
 from shop import KEYS, running_shop
 from sites import peer
 from views import visit_dialogs, visit_views
@@ -536,29 +537,6 @@ def simultaneous_acl_edits_and_undo(shop, page):
     expect(shop.api.call("GET", path)[0] == 404, "the policy still exists")
 
 
-def suggestions_and_http_rules(shop, page):
-    page.open("intentions?tab=suggestions&service=payments")
-    for button in ("Review and apply…", "Save", "Done", "Rules"):
-        page.click(button)
-    page.click("Edit", row="POST /charges")
-    page.fill("Description", "card payments")
-    page.click("Save")
-    page.click("Done")
-    rule = shop.api.json("/v1/connect/intentions/exact", source="checkout", destination="payments")
-    expect(rule["Description"] == "card payments" and rule["Permissions"], rule)
-    page.open("history?service=payments", "allow → HTTP rules")
-    page.open("explain?source=checkout&destination=payments&method=GET&path=/refunds")
-    for button in ("Allow…", "Save", "Done"):
-        page.click(button)
-    page.open("intentions", "allow GET /refunds*; allow POST /charges")
-    page.click("Edit", row="card payments")
-    page.click("Edit method, path and JWT rules as YAML")
-    page.click("Edit")
-    page.see("No changes yet")
-    page.press(Keys.ESCAPE)
-    page.gone("dialog")
-
-
 def grants_and_the_default_action(shop, page):
     page.open("intentions?tab=grants")
     page.click("New grant")
@@ -784,6 +762,7 @@ GROUPS = {
                 clear_a_description, simultaneous_acl_edits_and_undo, suggestions_and_http_rules,
                 grants_and_the_default_action, narrow_token, long_and_hidden_keys],
     "incident": [*INCIDENT_STEPS, phone_layout, tabs_share_the_session, *OPERATION_STEPS],
+    "protection": [protect_and_undo, a_denial_marks_the_caller],
     "accessibility": [accessibility],
 }
 

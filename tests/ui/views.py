@@ -7,6 +7,7 @@ VIEWS = {
     "services/payments?by=status": "Retried",
     "services/catalog?tab=routing": "Service.Meta.version == 2",
     "services/catalog?tab=intentions": "storefront",
+    "services/catalog?tab=protection": "through the mesh",
     "services/catalog?tab=overhead": "storefront → catalog",
     "services/catalog?tab=library": "Library mode is off",
     "services/catalog?tab=history": "deploy-pipeline",
@@ -35,7 +36,8 @@ VIEWS = {
     "intentions": "postgres",
     "intentions?tab=audits": "No audited calls",
     "intentions?tab=grants": "No grants",
-    "intentions?tab=suggestions": "POST /charges",
+    "intentions?tab=suggestions": "All calls",
+    "intentions?tab=suggestions&scope=paths": "POST /charges",
     "config?kind=service-splitter&name=catalog": "deploy-pipeline",
     "kv?prefix=config/checkout/&key=config/checkout/limits.json": "max_items",
     "cluster": "in effect on 3 of 3 nodes",
@@ -52,6 +54,7 @@ DIALOGS = [("explain?source=reports&destination=orders", "Allow…", "Newly allo
            ("kv?key=config/checkout/limits.json", "Edit", "Load from a file"),
            ("access", "New token", "global-management"), ("intentions?tab=grants", "New grant", "Duration"),
            ("services/search", "Drain…", "without a healthy instance"), ("nodes", "Add a node…", "join"),
+           ("services/catalog?tab=protection", "Observe…", "Planned changes"),
            ("services", "SearchCtrl K", "Overview")]
 
 

@@ -65,6 +65,8 @@ export const duration = (text: string) =>
     .replace(/[a-zµ]+/g, " $& ")
     .trim();
 export const timeOfDay = (time: string | number) => new Date(time).toLocaleTimeString("en-GB");
+export const dateTime = (time: string) =>
+  new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
 
 /** Service and node names are case-insensitive. */
 export const sameName = (a: string, b: string) => a.toLowerCase() === b.toLowerCase();

@@ -1,5 +1,5 @@
 import { Store } from "../store";
-import type { Site } from "./types";
+import type { PlannedRequest, Site } from "./types";
 
 export type Params = Record<string, string | number | boolean | string[] | undefined>;
 
@@ -95,6 +95,10 @@ export const compareAndSet = <T>(path: string, params: Params & { cas?: number }
     if (asApiError(error).status !== 501) throw error;
     return json<T>(url(path, { ...params, cas: undefined }), options);
   });
+
+/** Sends a write that the agent has planned. Returns false if its object has changed since. */
+export const sendPlanned = async ({ Method, Path, Body }: PlannedRequest) =>
+  (await json(Path.replace(/^\/v1\//, ""), { method: Method, body: Body || undefined })) !== false;
 
 /** Reads a stream of JSON lines until it ends or is aborted. */
 export async function* jsonLines<T>(path: string, signal: AbortSignal): AsyncGenerator<T[]> {

@@ -119,7 +119,10 @@ export function useCurrentTraffic(params: Params): Result<T.Traffic> {
 }
 
 export const useFlows = (params: Params) =>
-  useOperator<{ Flows: T.Flow[]; LeftOut?: number }>(url("mesh/flows", params), { every: 5 });
+  useOperator<T.CallerRecord & { Flows: T.Flow[] }>(url("mesh/flows", params), {
+    watch: POLICY,
+    every: 5,
+  });
 export const useHistory = (params: Params) =>
   useOperator<T.History>(url("mesh/history", params), { watch: POLICY, every: 10 });
 export const useRollout = (every = 5) => useOperator<T.Rollout>("mesh/rollout", { every });

@@ -201,6 +201,21 @@ export function Field({ label, onChange, suggest = [], ...input }: FieldProps) {
   );
 }
 
+export const Checkbox = (props: {
+  label: string;
+  checked: boolean;
+  onChange: (checked: boolean) => void;
+}) => (
+  <label class="inline">
+    <input
+      type="checkbox"
+      checked={props.checked}
+      onChange={(event) => props.onChange(event.currentTarget.checked)}
+    />
+    {props.label}
+  </label>
+);
+
 export const Form = ({
   onSubmit,
   layout = "stack",

@@ -9,10 +9,11 @@ import { pairColumn } from "./rates";
 
 export const requestText = (flow: Flow) =>
   flow.Method ? `${flow.Method} ${flow.Path ?? ""}` : "TCP connection";
-const verdictOf = (flow: Flow) =>
-  flow.Refused ? "denied" : flow.Granted ? "granted" : flow.Audited ? "audited" : "allowed";
+/** The verdict of the current policy, or else the recorded one. */
+export const verdictOf = (flow: Flow) =>
+  flow.Current ?? (flow.Refused ? "denied" : flow.Granted ? "granted" : flow.Audited ? "audited" : "allowed");
 
-/** Denied flows, except those for which the same call has succeeded since. */
+/** Denied flows, except those that the policy now lets through, or for which the same call has succeeded since. */
 export function stillDenied(flows: Flow[]): Flow[] {
   const key = (flow: Flow) => `${pairText(flow)} ${requestText(flow)}`;
   const byTime = flows.toSorted(
@@ -20,7 +21,7 @@ export function stillDenied(flows: Flow[]): Flow[] {
       Date.parse(a.LastSeen) - Date.parse(b.LastSeen) || Date.parse(a.FirstSeen) - Date.parse(b.FirstSeen),
   );
   return [...new Map(byTime.map((flow) => [key(flow), flow])).values()]
-    .filter((flow) => flow.Refused)
+    .filter((flow) => flow.Refused && ["denied", "conditional"].includes(verdictOf(flow)))
     .sort((a, b) => b.Count - a.Count);
 }
 
@@ -47,7 +48,10 @@ export const OmittedFlows = ({ total = 0 }: { total?: number }) => (
 export function FlowTable({ flows, empty }: { flows: Flow[]; empty: ComponentChildren }) {
   const denied = new Set(stillDenied(flows));
   function verdict(flow: Flow) {
-    if (flow.Refused && !denied.has(flow)) return <span class="muted">Was denied</span>;
+    if (denied.has(flow)) return <Status state="denied" />;
+    if (flow.Refused && flow.Current !== "audited" && flow.Current !== "denied")
+      return <span class="muted">Was denied</span>;
+    if (!flow.Refused && flow.Current === "denied") return <Status state="now denied" tone="bad" />;
     // An allowed call may still fail, so it is not green.
     return verdictOf(flow) === "allowed" ? (
       <span class="muted">Allowed</span>
@@ -61,7 +65,7 @@ export function FlowTable({ flows, empty }: { flows: Flow[]; empty: ComponentChi
       rows={flows.toSorted((a, b) => Number(denied.has(b)) - Number(denied.has(a)))}
       empty={empty}
       columns={[
-        { title: "Policy", width: 110, value: verdictOf, cell: verdict },
+        { title: "Policy", width: 120, value: verdictOf, cell: verdict },
         pairColumn,
         { title: "Request", value: requestText, cell: (flow) => <code>{requestText(flow)}</code> },
         numeric("Total calls", (flow) => flow.Count, count),

@@ -48,7 +48,10 @@ const AFFECTED = "affected";
 function healthText({ Name, Passing, Instances }: Counts, state: string, problems: Problem[] = []): string {
   if (Passing < Instances || state === "passing") return `${Passing} of ${Instances} healthy`;
   if (state === "traffic unknown") return state;
-  const own = problems.find((problem) => sameName(problem.Service ?? "", Name));
+  const own = problems.find((problem) => !problem.Denial && sameName(problem.Service ?? "", Name));
+  const isDenied = ({ Denial, Callers, Service = "" }: Problem) =>
+    Denial && Callers.some((caller) => sameName(caller.Name, Name) && sameName(caller.Via, Service));
+  if (!own && problems.some(isDenied)) return "calls denied";
   if (!own && problems.some(aboutService(Name))) return AFFECTED;
   return SYMPTOMS[own?.Kind ?? ""] ?? "has a problem";
 }

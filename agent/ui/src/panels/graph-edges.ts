@@ -8,7 +8,9 @@ import { HIGH_ERROR_RATE, errorTone } from "./rates";
 
 export interface Edge extends Pair {
   rates?: Rates;
+  /** The policy denies all of the pair's recorded calls. */
   denied?: boolean;
+  partlyDenied?: boolean;
   /** A recorded call to explain: a denied one, if there is any. */
   flow?: Flow;
   /** Set while a problem names this pair. */
@@ -27,17 +29,19 @@ export const TONE_ORDER: Tone[] = ["bad", "warn", "neutral", "good"];
 
 export const worstTone = (tones: Tone[]) => TONE_ORDER.find((tone) => tones.includes(tone)) ?? "neutral";
 
-export function describe({ denied, rates, symptom, recovered, members }: Edge): [Tone, string] {
+export function describe({ denied, partlyDenied, rates, symptom, recovered, members }: Edge): [Tone, string] {
   if (members) {
     const failing = members.filter(isFailing);
     const text = failing.length ? `${failing.length} failing` : plural(members.length, "pair");
     return [worstTone(failing.map((each) => describe(each)[0])), text];
   }
   if (denied) return ["bad", "denied"];
+  if (partlyDenied && rates?.recent?.Denied) return ["warn", "partly denied"];
   const share = (rates && currentErrorsOf(rates)) ?? 0;
   if (share >= HIGH_ERROR_RATE && !recovered) return [errorTone(share), `${Math.round(share * 100)}% errors`];
   // Rare errors skip some steps, but their problem remains.
   if (symptom) return symptom;
+  if (partlyDenied) return ["warn", "partly denied"];
   return ["neutral", rates ? rate(rates) : "no rate"];
 }
 
@@ -60,6 +64,30 @@ export const volume = ({ rates, members = [] }: Edge): number =>
 
 export const endsOf = (edges: Pair[]) => new Set(edges.flatMap((edge) => [edge.Source, edge.Destination]));
 
+function measuredDenials(rates?: Rates) {
+  const denied = !!rates?.Denied && errorsOf(rates) === 1;
+  return { denied, partlyDenied: !!rates?.Denied && !denied };
+}
+
+function flowsByPair(flows: Flow[]): Flow[][] {
+  const pairs = new Map<string, Flow[]>();
+  for (const flow of flows) {
+    const ofPair = pairs.get(pairText(flow)) ?? [];
+    ofPair.push(flow);
+    pairs.set(pairText(flow), ofPair);
+  }
+  return [...pairs.values()];
+}
+
+/** The latest figures count too: flows are reported less often, and omit an external authorizer's denials. */
+function judgeFlows(flows: Flow[], recent?: Rates): Partial<Edge> {
+  const denials = new Set([...stillDenied(flows), ...flows.filter((flow) => flow.Current === "denied")]);
+  const [example = flows.at(-1)] = denials;
+  const measured = measuredDenials(recent);
+  const denied = measured.denied || flows.every((flow) => denials.has(flow));
+  return { flow: example, denied, partlyDenied: !denied && (measured.partlyDenied || denials.size > 0) };
+}
+
 export function collectEdges(
   traffic: Traffic | undefined,
   flows: Flow[] | undefined,
@@ -73,11 +101,11 @@ export function collectEdges(
       ...edges.get(pairText(pair)),
       ...fields,
     });
-  for (const rates of traffic?.Pairs ?? []) add(rates, { rates, denied: (rates.recent ?? rates).Denied > 0 });
-  // Flows also show whether a denied call has succeeded since, but they are reported less often.
-  for (const flow of flows ?? [])
-    add(flow, { flow, denied: !!edges.get(pairText(flow))?.rates?.recent?.Denied });
-  for (const flow of stillDenied(flows ?? [])) add(flow, { flow, denied: true });
+  for (const rates of traffic?.Pairs ?? []) add(rates, { rates, ...measuredDenials(rates.recent ?? rates) });
+  for (const ofPair of flowsByPair(flows ?? [])) {
+    const [first] = ofPair;
+    if (first) add(first, judgeFlows(ofPair, edges.get(pairText(first))?.rates?.recent));
+  }
   for (const problem of problems?.Problems ?? []) {
     const text = problem.Kind === "slow" ? "slow" : "failing calls";
     const harmed = omitsCallers(problem)

@@ -9,6 +9,7 @@ import { Table, type Column } from "../components/table";
 import { Ago, ServiceLink, Status } from "../components/text";
 import { matchText, sameName, search } from "../format";
 import { href, useParams } from "../router";
+import { RuleProtection, protectionText } from "./protection-state";
 import { Review, ReviewButtons, ReviewDialog, useReview } from "./review";
 import { UnknownName } from "./unknown-name";
 
@@ -133,6 +134,7 @@ export function IntentionDialog(props: {
       <Notice tone="warn">
         {hasHttpRules && !usesHttpRules && "This replaces the intention's HTTP rules."}
       </Notice>
+      <RuleProtection rule={stored} />
       <Field label="Description" placeholder="Optional" value={description} onChange={setDescription} />
       {stored && (
         <a href={href("config", { kind: "service-intentions", name: stored.DestinationName })}>
@@ -198,6 +200,7 @@ const detailsOf = (rule: Intention) =>
   [
     ...(rule.Permissions ?? []).map((each) => `${each.Action} ${matchText(each.HTTP)}`),
     rule.JWT ? "requires a JWT" : "",
+    rule.Protection && protectionText(rule.Protection),
     rule.Description,
   ]
     .filter(Boolean)

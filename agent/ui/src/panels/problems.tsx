@@ -14,12 +14,14 @@ import { latency, nameList, percent, plural } from "../format";
 import { href } from "../router";
 import { DIMENSIONS, DimensionValue } from "./breakdown";
 import { requestProbe } from "./explanation";
+import { IntentionDialog } from "./intentions";
 import { SilenceControl } from "./silence";
 import { UndoDialog, undoPermission } from "./timeline";
 
 const PROBLEMS_SHOWN = 5;
 const ITEMS_SHOWN = 3;
 
+/** Highlighted only as the first action: the servers list an undo that widens access after the safer steps. */
 function UndoButton({ change, problem }: { change: number; problem: Problem }) {
   const event = problem.Events.find((each) => each.Change === change);
   const { data, error } = useHistory({ change });
@@ -30,7 +32,7 @@ function UndoButton({ change, problem }: { change: number; problem: Problem }) {
     return <span class="muted">{data ? "This change can no longer be undone." : error?.message}</span>;
   return (
     <WriteButton
-      kind="primary"
+      kind={problem.Actions[0]?.Change === change ? "primary" : undefined}
       needs={undoPermission(entry)}
       onClick={() => dialog.set(<UndoDialog entry={entry} />)}
     >
@@ -73,6 +75,17 @@ function Action({ action, problem }: { action: ProblemAction; problem: Problem }
           >
             Probe
           </a>
+        )}
+        {Kind === "allow" && source && destination && (
+          <WriteButton
+            kind="primary"
+            needs={`intention:write:${destination}`}
+            onClick={() =>
+              dialog.set(<IntentionDialog source={source} destination={destination} action="allow" />)
+            }
+          >
+            Allow {source} → {destination}…
+          </WriteButton>
         )}
         {Kind === "undo" && !!Change && <UndoButton change={Change} problem={problem} />}
         {view && (

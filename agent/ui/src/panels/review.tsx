@@ -1,6 +1,6 @@
 // Every policy change goes through the same steps: preview on the server, compare-and-set, rollout, undo.
 import { useEffect, useState } from "preact/hooks";
-import { asApiError, json, token } from "../api/client";
+import { asApiError, json, sendPlanned, token } from "../api/client";
 import { link } from "../api/live";
 import { useAction, type Result } from "../api/query";
 import { useHistory, useRollout } from "../api/reads";
@@ -14,6 +14,8 @@ import { Diff, Status, pairText } from "../components/text";
 import { count, plural } from "../format";
 import { useStore } from "../store";
 import { requestText } from "./flows";
+import { ProtectionLoss } from "./protection-state";
+import { RecordNotices, hasGaps } from "./record";
 import { Timeline, withoutCanarySteps } from "./timeline";
 
 const TYPING_PAUSE_MS = 300;
@@ -64,11 +66,7 @@ export function useReview(draft: PreviewRequest | false, loaded?: Entry) {
     const opened = dialog.value;
     try {
       for (const [done, change] of changes.entries()) {
-        const written = await json(change.Path.replace(/^\/v1\//, ""), {
-          method: change.Method,
-          body: change.Body || undefined,
-        });
-        if (written !== false) continue;
+        if (await sendPlanned(change)) continue;
         if (done) throw new Error(`Saved ${done} of ${changes.length} changes. The preview shows the rest.`);
         return;
       }
@@ -104,14 +102,19 @@ export const Conflict = () => (
   </Notice>
 );
 
+function impactText(preview: Preview): string {
+  const { Flows, FlowsTested, Direct = [], DirectDenied } = preview;
+  const direct = DirectDenied.length ? ` and ${plural(DirectDenied.length, "direct caller")}` : "";
+  const affected = `${count(Flows.length)} of ${plural(FlowsTested, "recorded flow")}${direct} affected`;
+  if (!hasGaps(preview) && Direct.every((flow) => flow.Source)) return affected;
+  return Flows.length || direct ? `At least ${affected}` : "Unknown: not all callers could be tested";
+}
+
 function Impact({ preview }: { preview: Preview }) {
   if (preview.FlowsError)
     return <Notice tone="warn">Not tested on recorded traffic: {preview.FlowsError}</Notice>;
   return (
-    <Card
-      title="Effect on access"
-      note={`${count(preview.Flows.length)} of ${plural(preview.FlowsTested, "flow")} from the last 24 hours affected`}
-    >
+    <Card title="Effect on access" note={impactText(preview)}>
       <Notice tone="neutral">
         {preview.Changes.some((change) => change.Lines.some((line) => /Audit: true$/.test(line))) &&
           "The preview counts an audit as a denial. While the audit is in effect, its calls still succeed."}
@@ -127,6 +130,7 @@ function Impact({ preview }: { preview: Preview }) {
           ]}
         />
       )}
+      <RecordNotices record={preview} denied={preview.DirectDenied} />
     </Card>
   );
 }
@@ -159,6 +163,9 @@ export function Review({ review, lineNumbers = true }: { review: ReviewState; li
                 note={`${change.Change} ${change.Kind}`}
               >
                 <Notice>{change.Denied}</Notice>
+                {change.Method === "DELETE" && change.Name.startsWith("* -> ") && (
+                  <ProtectionLoss service={change.Name.slice("* -> ".length)} />
+                )}
                 <Diff lines={withoutCanarySteps(change.Lines)} />
                 {!preview.Flows.length &&
                   change.Effects.map((text) => (

@@ -8,6 +8,7 @@ import { Card, Empty, Loaded, Notice } from "../components/layout";
 import { usePaging } from "../components/paging";
 import { Ago, Diff, Status } from "../components/text";
 import { href } from "../router";
+import { ProtectionLoss, closesPorts } from "./protection-state";
 
 const nameOf = (entry: HistoryEntry) =>
   (entry.Kind === "token" && (entry.After ?? entry.Before)?.Description) || entry.Name.replace("->", "→");
@@ -65,6 +66,9 @@ export function UndoDialog({ entry }: { entry: HistoryEntry }) {
       <Card title={nameOf(entry)} note="Only this change will be reverted">
         <Diff lines={reversed} />
       </Card>
+      {closesPorts(entry.After?.Protection) && !closesPorts(entry.Before?.Protection) && (
+        <ProtectionLoss service={entry.Name.replace(/.* -> /, "")} />
+      )}
       <Notice tone="warn">
         {entry.Lines?.some((line) => line.startsWith("- CanaryStatus.State")) &&
           "The earlier version has a canary, which starts again at its first step."}

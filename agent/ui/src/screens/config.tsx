@@ -7,6 +7,7 @@ import { Card, Empty, Loaded, Notice, Page } from "../components/layout";
 import { Table } from "../components/table";
 import { Diff } from "../components/text";
 import { meshctl, search } from "../format";
+import { ProtectionLoss } from "../panels/protection-state";
 import { YamlDialog } from "../panels/review";
 import { HistoryCard } from "../panels/timeline";
 import { href, hrefWith, setParams, useParams } from "../router";
@@ -64,6 +65,7 @@ function EntryView({ kind, name }: { kind: string; name: string }) {
                       danger
                       action={() => remove(data.ModifyIndex)}
                     >
+                      {isIntentions && <ProtectionLoss service={name} />}
                       <Diff
                         lines={readableText(data)
                           .trimEnd()

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { json, url } from "../api/client";
 import { POLICY, useFlows, useOperator, useReplica } from "../api/reads";
-import type { Grant, Intention } from "../api/types";
+import type { CallerRecord, Grant, Intention } from "../api/types";
 import { Choice, Field, Filter, ParamForm, Tabs, WriteButton } from "../components/controls";
 import { FormDialog, dialog } from "../components/dialog";
 import { useDraftGuard } from "../components/draft";
@@ -9,8 +9,9 @@ import { Card, Empty, Loaded, Notice, Page } from "../components/layout";
 import { Table } from "../components/table";
 import { Ago, Status } from "../components/text";
 import { matchText, meshctl } from "../format";
-import { FlowTable, OmittedFlows } from "../panels/flows";
+import { FlowTable, verdictOf } from "../panels/flows";
 import { IntentionDialog, IntentionTable, endpointColumns, ruleText } from "../panels/intentions";
+import { RecordNotices, hasGaps } from "../panels/record";
 import { ReviewDialog, YamlDialog } from "../panels/review";
 import { UnknownName } from "../panels/unknown-name";
 import { useParams } from "../router";
@@ -57,20 +58,40 @@ function Rules() {
 }
 
 function Audits() {
-  const flows = useFlows({ since: "24h" });
+  const { since = "24h" } = useParams();
+  const flows = useFlows({ since });
   return (
-    <Card title="Audited calls" note="Calls from the last 24 hours that only an audit allowed">
-      <OmittedFlows total={flows.data?.LeftOut} />
+    <Card
+      title="Audited calls"
+      note="Recorded calls that only an audit allows under the current policy"
+      actions={
+        <Choice
+          param="since"
+          label="Period"
+          options={{ "24h": "1 day", "168h": "7 days", "720h": "30 days" }}
+        />
+      }
+    >
       <Loaded result={flows}>
-        {({ Flows }) => (
-          <FlowTable
-            flows={Flows.filter((flow) => flow.Audited)}
-            empty={
-              <Empty icon="intentions" title="No audited calls">
-                Set an intention to Audit to see what denying it would break.
-              </Empty>
-            }
-          />
+        {(record) => (
+          <>
+            <FlowTable
+              flows={record.Flows.filter((flow) => verdictOf(flow) === "audited")}
+              empty={
+                !hasGaps(record) && !record.Direct?.length && record.Flows.every((flow) => flow.Current) ? (
+                  <Empty icon="intentions" title="No audited calls">
+                    Changing the audits to denials would break no call that went through the mesh in this
+                    period.
+                  </Empty>
+                ) : (
+                  <Empty icon="warn" title="No audited calls in the available data">
+                    Not all callers could be checked, so this does not show that it is safe to enforce.
+                  </Empty>
+                )
+              }
+            />
+            <RecordNotices record={record} />
+          </>
         )}
       </Loaded>
     </Card>
@@ -178,9 +199,9 @@ function Grants() {
 }
 
 function Suggestions() {
-  const { service, since = "24h" } = useParams();
-  const result = useOperator<{ Intentions: Intention[]; Notes: string[]; Text: string }>(
-    url("mesh/suggest", { service, since }),
+  const { service, since = "24h", scope } = useParams();
+  const result = useOperator<CallerRecord & { Intentions: Intention[]; Notes: string[]; Text: string }>(
+    url("mesh/suggest", { service, since, pairs: scope !== "paths" }),
     { every: 30 },
   );
   const { data } = result;
@@ -193,9 +214,20 @@ function Suggestions() {
           since: { label: "Period", placeholder: "24h" },
         }}
       />
+      <div class="toolbar">
+        <Choice
+          param="scope"
+          label="Scope"
+          options={{ "": "Pairs of services", paths: "Methods and paths" }}
+        />
+      </div>
       <Card
         title="Suggested intentions"
-        note="These allow only the recorded traffic"
+        note={
+          scope === "paths"
+            ? "These allow only the recorded requests"
+            : "These allow all calls from each recorded caller"
+        }
         actions={
           !!data?.Intentions.length && (
             <WriteButton
@@ -210,8 +242,12 @@ function Suggestions() {
         }
       >
         <Loaded result={result}>
-          {({ Intentions, Notes }) => (
+          {({ Intentions, Notes, ...record }) => (
             <>
+              <Notice tone="warn">
+                {scope === "paths" &&
+                  "A page or method that was not requested in this period will be denied."}
+              </Notice>
               {Notes.map((note) => (
                 <Notice key={note} tone="neutral">
                   {note}
@@ -232,6 +268,7 @@ function Suggestions() {
                   },
                 ]}
               />
+              <RecordNotices record={record} />
             </>
           )}
         </Loaded>
@@ -241,11 +278,14 @@ function Suggestions() {
 }
 
 export function IntentionsScreen() {
-  const { tab = "", service, since = "24h" } = useParams();
+  const { tab = "", service, since = "24h", scope } = useParams();
   const commands: Partial<Record<string, string>> = {
-    audits: "meshctl flows --since 24h",
+    audits: meshctl("flows", [], { since }),
     grants: "meshctl intentions grants",
-    suggestions: meshctl("intentions suggest", [], { service, since }),
+    suggestions: meshctl(scope === "paths" ? "intentions suggest" : "intentions suggest --pairs", [], {
+      service,
+      since,
+    }),
   };
   return (
     <Page

@@ -2,6 +2,7 @@ import { useMemo } from "preact/hooks";
 import { site } from "../api/client";
 import { useGateway, type Gateway } from "../api/gateways";
 import { aboutService } from "../api/problems";
+import { useProtection } from "../api/protect";
 import type { Result } from "../api/query";
 import {
   useCurrentTraffic,
@@ -18,7 +19,7 @@ import { dialog } from "../components/dialog";
 import { Card, Empty, Loaded, Loading, Notice, Page } from "../components/layout";
 import { Table, type Column } from "../components/table";
 import { ServiceLink, Status, Tags, isConcrete, pairText } from "../components/text";
-import { meshctl, plural, sameName, search, worst } from "../format";
+import { NONE, meshctl, plural, sameName, search, worst } from "../format";
 import { Breakdown } from "../panels/breakdown";
 import {
   FailingChecks,
@@ -35,6 +36,8 @@ import { Findings } from "../panels/findings";
 import { GatewayPanels } from "../panels/gateway";
 import { IntentionDialog, IntentionTable } from "../panels/intentions";
 import { RelatedProblems } from "../panels/problems";
+import { Protect, ProtectionLink } from "../panels/protect";
+import { ProtectionStatus, protectionState } from "../panels/protection-state";
 import { Overhead, PairProblem, failingFirst, rateColumns } from "../panels/rates";
 import { Routing } from "../panels/routing";
 import { HistoryCard } from "../panels/timeline";
@@ -43,9 +46,23 @@ import { href, useParams } from "../router";
 
 const tagsColumn: Column<{ Tags: string[] }> = { title: "Tags", cell: (row) => <Tags tags={row.Tags} /> };
 
+/** Services without a port have no state. */
+function useProtectionColumn(): Column<Counts> {
+  const { data, error } = useProtection();
+  const rows = useMemo(() => new Map(data?.Services.map((row) => [row.Service.toLowerCase(), row])), [data]);
+  const rowOf = (service: Counts) => rows.get(service.Name.toLowerCase());
+  return {
+    title: "Protection",
+    width: 108,
+    value: (service) => protectionState(rowOf(service)),
+    cell: (service) => ((rowOf(service) ?? error) ? <ProtectionStatus row={rowOf(service)} /> : NONE),
+  };
+}
+
 export function ServicesScreen() {
   const { q, status } = useParams();
   const summary = useSummary("services");
+  const protectionColumn = useProtectionColumn();
   const { data, error } = useTraffic({ since: "1m" });
   const traffic = error ? undefined : data;
   const rates = useMemo(() => new Map(traffic?.Services.map((row) => [row.Destination, row])), [traffic]);
@@ -96,6 +113,7 @@ export function ServicesScreen() {
                   cell: (row) => <ServiceLink name={row.Name} />,
                 },
                 instancesColumn(Services),
+                protectionColumn,
                 ...(Services.some((row) => row.Problem) ? [problemColumn] : []),
                 ...(Services.some((row) => row.Tags.length) ? [tagsColumn] : []),
                 ...rateColumns((row: Counts) => rates.get(row.Name)).filter(
@@ -281,6 +299,7 @@ export function ServiceScreen({ name }: { name: string }) {
   const commands: Partial<Record<string, string>> = {
     routing: isGateway ? meshctl("config list") : meshctl("routes show", [name]),
     intentions: meshctl("intentions list"),
+    protection: meshctl("protect --dry-run", [name]),
     overhead: meshctl("tax", [], { service: name }),
     library: meshctl("explain", [name, name], { node }),
     history: meshctl("history", [], { service: name }),
@@ -289,7 +308,14 @@ export function ServiceScreen({ name }: { name: string }) {
     <Page
       title={name}
       command={commands[tab] ?? meshctl("services show", [name])}
-      note={instances.data && <ServiceHealth name={name} instances={instances.data} />}
+      note={
+        instances.data && (
+          <>
+            <ServiceHealth name={name} instances={instances.data} />
+            <ProtectionLink service={name} />
+          </>
+        )
+      }
       actions={
         <>
           {/^https?:/i.test(dashboard) && (
@@ -315,6 +341,7 @@ export function ServiceScreen({ name }: { name: string }) {
           "": "Summary",
           routing: "Routing",
           intentions: "Intentions",
+          protection: "Protection",
           overhead: "Overhead",
           library: "Library mode",
           history: "History",
@@ -342,6 +369,7 @@ export function ServiceScreen({ name }: { name: string }) {
           <IntentionTable service={name} />
         </Card>
       )}
+      {tab === "protection" && <Protect service={name} />}
       {tab === "overhead" && <ServiceOverhead name={name} />}
       {tab === "library" && (
         <>
