@@ -8,6 +8,7 @@
 #include "base/result.h"
 #include "daemon/commands/agent_verbs.h"
 #include "daemon/commands/command_line.h"
+#include "daemon/process/burst_memory.h"
 #include "daemon/process/crash_handler.h"
 
 namespace {
@@ -25,6 +26,7 @@ std::string own_folder() {
 
 int main(int argc, char** argv) {
   mesh::daemon::install_crash_handler();
+  mesh::daemon::configure_allocator();
   const auto line = mesh::daemon::read_command_line(argc, argv);
   if (line.exit_status) return *line.exit_status;
   const std::string sibling = own_folder() + "/meshd-server";

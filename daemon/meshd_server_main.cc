@@ -8,6 +8,7 @@
 #include "daemon/commands/membership.h"
 #include "daemon/commands/node.h"
 #include "daemon/commands/server_folder.h"
+#include "daemon/process/burst_memory.h"
 #include "daemon/process/crash_handler.h"
 
 namespace mesh::daemon {
@@ -30,6 +31,7 @@ Status run(const cli::Parsed& parsed) {
 
 int main(int argc, char** argv) {
   mesh::daemon::install_crash_handler();
+  mesh::daemon::configure_allocator();
   const auto line = mesh::daemon::read_command_line(argc, argv);
   if (line.exit_status) return *line.exit_status;
   if (const auto exit_status = mesh::daemon::run_agent_verb(line.parsed, environ, mesh::daemon::open_server_folder)) return *exit_status;

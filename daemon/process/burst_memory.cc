@@ -11,6 +11,8 @@
 
 namespace mesh::daemon {
 
+void configure_allocator() { mallopt(M_MXFAST, 0); }
+
 bool BurstEnd::is_over(std::size_t open, std::size_t bytes) {
   most_ = std::max(most_, open);
   const bool have_ended = most_ >= kBurstConnections && open < most_ / 2;

@@ -1,5 +1,11 @@
 #include "daemon/process/burst_memory.h"
 
+#include <malloc.h>
+
+#include <vector>
+
+#include "base/os/thread.h"
+#include "base/recycling.h"
 #include "tests/test.h"
 
 namespace mesh::daemon::burst_memory_test {
@@ -35,6 +41,30 @@ TEST_CASE("a large process gives memory back after a burst of streams on few con
   EXPECT(end.is_over(2, 3 * kSmallBytes));
   for (std::size_t look = 1; look <= 6 * kSmallLooks; ++look)
     EXPECT_EQ(end.is_over(2, 3 * kSmallBytes), look == kSmallLooks || look == 3 * kSmallLooks);
+}
+
+// Allocates about 16 MiB, and frees its small blocks last. Returns how much stays resident after a trim.
+std::size_t bytes_kept_after_burst() {
+  constexpr std::size_t kBlocks = 512;
+  std::vector<std::vector<char>> large(kBlocks), small(kBlocks);
+  const std::size_t before = resident().anonymous_bytes;
+  for (std::size_t n = 0; n < kBlocks; ++n) {
+    large[n].resize(32 << 10, 'x');
+    small[n].resize(48, 'x');
+  }
+  large.clear();
+  small.clear();
+  malloc_trim(0);
+  return std::max(resident().anonymous_bytes, before) - before;
+}
+
+TEST_CASE("a thread's memory returns even if its small blocks are freed last") {
+  if (!kRecyclingAvailable) return;  // sanitizers replace the allocator
+  configure_allocator();
+  mallopt(M_TRIM_THRESHOLD, 128 << 10);  // the initial value, which earlier tests may have raised
+  std::size_t kept = SIZE_MAX;
+  REQUIRE(Thread::start("burst", [&kept] { kept = bytes_kept_after_burst(); }).ok());
+  EXPECT(kept < std::size_t{4} << 20);
 }
 
 }  // namespace mesh::daemon::burst_memory_test
