@@ -104,6 +104,7 @@ class Machine:
         """Starts the units of the packages, with their users and capabilities."""
         privileges = [*AS_UNIT, "--regid=meshd", "--clear-groups"]
         self.add_unit("meshd-steer", [*privileges, self.programs.steer, "serve"])
-        self.daemon = self.add_unit("meshd", [self.programs.meshd, verb], "meshd")
+        unit = "meshd-server" if verb == "server" else "meshd"
+        self.daemon = self.add_unit(unit, [self.programs.meshd, verb], "meshd")
         self.http = Http(f"unix:{self.path('/run/meshd/agent.sock')}")
         becomes(f"the agent on {self.name}", lambda: bool(self.http.json("/v1/status/leader")), True)

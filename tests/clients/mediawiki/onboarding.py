@@ -1,6 +1,7 @@
 """Follows docs/onboarding.md on a MediaWiki fleet under load, from freshly joined hosts to closed ports."""
 
 import contextlib
+import json
 import os
 import re
 import shlex
@@ -36,7 +37,7 @@ class Onboarding(Family):
         return [self.without_the_mesh, self.join, self.adopt, self.old_connections_block_protection,
                 self.protect, self.direct_connections_are_refused, self.unlisted_callers_are_denied,
                 self.rolling_deployment, self.backend_stops_without_a_drain, self.job_runner_restarts,
-                self.new_page, self.undo, self.nothing_failed]
+                self.new_page, self.undo, self.only_the_probes_block_a_new_protection, self.nothing_failed]
 
     def begin(self):
         self.cleanup = contextlib.ExitStack()
@@ -236,6 +237,15 @@ class Onboarding(Family):
         same(set(self.intentions()), {("*", service) for service in SERVICES})
         self.execute(self.fleet.jobs, f"systemctl restart {JOB_RUNNER}")
         return self.keeps_working()
+
+    def only_the_probes_block_a_new_protection(self):
+        """This test's probes are recorded callers. Those by which `protect` verified the ports are not."""
+        plans = json.loads(self.server.run(*PROTECT.split(), "--dry-run", "--json", check=False)[1])
+        for plan in plans["Services"]:
+            tasks = {caller.get("Source", caller["Name"]): caller["Need"] for caller in plan["Callers"]
+                     if caller["Need"] not in ("nothing", "rule")}
+            same(tasks, {self.outsider.address: "exception", "node/front": "adopt", "node/app1": "adopt"})
+        same(tuple(plan["Service"] for plan in plans["Services"]), SERVICES)
 
     def nothing_failed(self):
         self.visitor.stop()
