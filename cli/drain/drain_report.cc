@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <iterator>
 #include <map>
 
 #include "base/text/time_text.h"
@@ -172,21 +173,29 @@ std::vector<std::string> drain_blind_spots(const model::DrainStatus& status) {
 }
 
 std::vector<std::string> drain_warnings(const model::DrainStatus& status) {
-  std::vector<std::string> warnings = drain_blind_spots(status);
-  const DrainCallers direct = select_drain_callers(
-      status, [](const model::DrainCaller& caller) { return caller.direct && !caller.member; });
-  if (!direct.empty())
-    warnings.insert(warnings.begin(),
-                    fmt::format("a drain does not stop these clients, which bypass the mesh: {}",
-                                drain_callers_text(status, direct)));
+  std::vector<std::string> warnings;
+  const auto warn = [&](std::string_view text, const auto& wanted) {
+    if (const DrainCallers callers = select_drain_callers(status, wanted); !callers.empty())
+      warnings.push_back(fmt::format("{}: {}", text, drain_callers_text(status, callers)));
+  };
+  warn("a drain does not stop these clients, which bypass the mesh",
+       [](const model::DrainCaller& caller) { return caller.direct && !caller.member && caller.active; });
+  warn("these clients bypassed the mesh earlier, and a drain does not stop them if they still do",
+       [](const model::DrainCaller& caller) { return caller.direct && !caller.member && !caller.active; });
+  warn(
+      "these hosts have bypassed the mesh, but are not awaited, because they run the same "
+      "service and its members cannot be distinguished from other clients there",
+      [](const model::DrainCaller& caller) { return caller.direct && caller.member; });
+  std::ranges::move(drain_blind_spots(status), std::back_inserter(warnings));
   return warnings;
 }
 
 std::string drain_members_text(const model::DrainStatus& status) {
-  const DrainCallers members = select_drain_callers(
-      status, [](const model::DrainCaller& caller) { return caller.member && caller.active; });
+  const DrainCallers members = select_drain_callers(status, [](const model::DrainCaller& caller) {
+    return caller.member && caller.active && !caller.direct;
+  });
   if (members.empty()) return {};
-  return fmt::format("note: connections from the service's own members or their hosts are not awaited: {}\n",
+  return fmt::format("note: connections from the service's own members are not awaited: {}\n",
                      drain_callers_text(status, members));
 }
 

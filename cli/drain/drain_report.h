@@ -24,7 +24,7 @@ struct DrainObstacle {
 [[nodiscard]] std::vector<std::string> drain_blind_spots(const model::DrainStatus& status);
 // The callers that bypass the mesh, and the blind spots.
 [[nodiscard]] std::vector<std::string> drain_warnings(const model::DrainStatus& status);
-// A line with the service's own members that are still connected, or nothing.
+// A line with the service's own members that still call through the mesh, or nothing.
 [[nodiscard]] std::string drain_members_text(const model::DrainStatus& status);
 
 }  // namespace mesh::cli

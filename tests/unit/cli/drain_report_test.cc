@@ -38,4 +38,25 @@ TEST_CASE("drain report: the connections of a replaced process of an older relea
   EXPECT(mentions(drain_obstacle(status, false).value_or(DrainObstacle{}).text, "a replaced agent process"));
 }
 
+TEST_CASE("drain report: a direct client is not said to bypass the mesh long after its last connection") {
+  model::DrainStatus status = drained_wiki();
+  status.evidence = model::DrainEvidence{
+      .callers = {{.instance = "wiki", .name = "10.0.0.7", .direct = true, .idle = seconds(40)}}};
+  model::judge_drain(*status.evidence);
+  EXPECT(mentions(drain_warnings(status).at(0), "bypassed the mesh earlier"));
+  status.evidence->callers[0].idle = seconds(1);
+  model::judge_drain(*status.evidence);
+  EXPECT(mentions(drain_warnings(status).at(0), "which bypass the mesh: 10.0.0.7"));
+}
+
+TEST_CASE("drain report: a direct client on a member's host is named in a warning, but not awaited") {
+  model::DrainStatus status = drained_wiki();
+  status.evidence = model::DrainEvidence{
+      .finished = true,
+      .callers = {{.instance = "wiki", .name = "10.0.0.8", .direct = true, .member = true, .active = true}}};
+  EXPECT_FALSE(drain_obstacle(status, true));
+  EXPECT(mentions(drain_warnings(status).at(0), "from other clients there: 10.0.0.8"));
+  EXPECT(drain_members_text(status).empty());
+}
+
 }  // namespace mesh::cli::drain_report_test

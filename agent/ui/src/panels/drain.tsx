@@ -53,8 +53,10 @@ function Progress({ drain }: { drain: Drain }) {
 /** The callers that a drain does not stop or await, and those that the agent cannot see. */
 function Caveats({ drain }: { drain: Drain }) {
   const pinned = drain.Instances.filter((row) => row.DialedDirectly).map((row) => row.ID);
-  const direct = callerNames(drain, (caller) => caller.Direct && !caller.Member);
-  const members = callerNames(drain, (caller) => caller.Member && caller.Active);
+  const direct = callerNames(drain, (caller) => caller.Direct && !caller.Member && caller.Active);
+  const earlier = callerNames(drain, (caller) => caller.Direct && !caller.Member && !caller.Active);
+  const memberHosts = callerNames(drain, (caller) => caller.Direct && caller.Member);
+  const members = callerNames(drain, (caller) => !caller.Direct && caller.Member && caller.Active);
   const unchecked = drain.Evidence?.Unchecked.map((spot) => `${spot.Instance} (${spot.Reason})`) ?? [];
   return (
     <>
@@ -71,14 +73,18 @@ function Caveats({ drain }: { drain: Drain }) {
         {direct && `A drain does not stop these clients, which bypass the mesh: ${direct}.`}
       </Notice>
       <Notice tone="warn">
+        {earlier &&
+          `These clients bypassed the mesh earlier, and a drain does not stop them if they still do: ${earlier}.`}
+      </Notice>
+      <Notice tone="warn">
+        {memberHosts &&
+          `These hosts have bypassed the mesh, but are not awaited, because they run the same service and its members cannot be distinguished from other clients there: ${memberHosts}.`}
+      </Notice>
+      <Notice tone="warn">
         {unchecked.length > 0 &&
           `Clients that bypass the mesh could not be checked for ${nameList(unchecked)}.`}
       </Notice>
-      {members && (
-        <p class="muted">
-          Connections from the service's own members or their hosts are not awaited: {members}.
-        </p>
-      )}
+      {members && <p class="muted">Connections from the service's own members are not awaited: {members}.</p>}
     </>
   );
 }
