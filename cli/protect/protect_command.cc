@@ -2,6 +2,9 @@
 // its intentions, and waits for evidence from the hosts.
 #include <algorithm>
 #include <cstdio>
+#include <map>
+#include <optional>
+#include <utility>
 
 #include "base/clock.h"
 #include "base/text/time_text.h"
@@ -9,6 +12,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "cli/protect/plan_text.h"
+#include "model/telemetry/flow.h"
 
 namespace mesh::cli {
 namespace {
@@ -156,7 +160,7 @@ class ProtectRun {
     }
     if (any([](const ServicePlan& plan) { return !plan.changes.empty(); }))
       MESH_TRY_STATUS(confirm_and_write(step));
-    MESH_TRY_STATUS(await_hosts());
+    MESH_TRY_STATUS(await_hosts(step));
     return true;
   }
 
@@ -187,13 +191,13 @@ class ProtectRun {
     return {};
   }
 
-  Status await_hosts() {
+  Status await_hosts(std::string_view step) {
     std::map<std::string, ServicePlan> written;
     for (const ProtectedService& service : services_) written[service.plan.service] = service.plan;
     const auto lags = [&written](const ServicePlan& plan) {
       return plan.stage != written.at(plan.service).next || !plan.pending.empty();
     };
-    MESH_TRY_STATUS(poll("enforce", limit_, lags));
+    MESH_TRY_STATUS(poll(step, limit_, lags));
     for (ProtectedService& service : services_) {
       ServicePlan& plan = service.plan;
       if (lags(plan))
@@ -215,7 +219,7 @@ class ProtectRun {
     for (const ProtectedService& service : services_) {
       const ProtectionStage stage = service.plan.stage;
       say(printable(fmt::format("{} {}", service.plan.service,
-                                stage == ProtectionStage::Open       ? "has its earlier intentions and ports"
+                                stage == ProtectionStage::Open       ? "is no longer protected or observed"
                                 : stage == ProtectionStage::Observed ? "is being observed"
                                                                      : "is unchanged")) +
           "\n");
@@ -270,7 +274,7 @@ class ProtectRun {
           has(model::ProbeResult::Accepted) || std::ranges::any_of(plan.hosts, [](const auto& host) {
             return host.exposure != model::Exposure::Mesh && !host.all_local;
           });
-      const bool unverified = has(model::ProbeResult::Unknown);
+      const bool unverified = service.probes.empty() || has(model::ProbeResult::Unknown);
       const std::string_view verdict = is_open ? "has enforced intentions, but some of its ports are open"
                                        : unverified
                                            ? "is protected according to its hosts, but not fully verified"
@@ -293,8 +297,8 @@ class ProtectRun {
 Result<std::optional<Duration>> observation_length(const Invocation& run) {
   if (!run.has("for")) return std::optional<Duration>();
   const auto length = parse_duration(run.flag("for"));
-  if (length && *length >= Duration() && *length <= hours(24 * 365)) return length;
-  return error(Code::Invalid, "--for: '{}' is not a valid duration; use a value such as 10m or 7d",
+  if (length && *length >= Duration() && *length < model::kFlowKept) return length;
+  return error(Code::Invalid, "--for: '{}' is not a duration below 30 days, such as 10m or 7d",
                run.flag("for"));
 }
 
@@ -315,7 +319,7 @@ Status run_protect(Invocation& run) {
   MESH_TRY(limit, run.timeout(kProtectHostsWait));
   MESH_TRY(client, run.make_client(kProtectRequestTimeout));
   client->set_timeout(kProtectRequestTimeout);
-  // Without a service, an agent that has the route rejects the request as invalid.
+  // Without a service, an agent that has the route rejects the request with another status.
   if (const auto probe = client->get_json("/v1/mesh/protect");
       !probe.ok() && probe.error().code == Code::NotFound)
     return error(Code::Unsupported, "the local agent runs an older release; upgrade and restart it");
@@ -358,7 +362,7 @@ std::vector<Command> protect_commands() {
                  {.name = "private", .help = "withdraw an earlier --public or --except"},
                  {.name = "since",
                   .value = "TIME",
-                  .help = "disregard blocking callers that were not seen in this time"},
+                  .help = "disregard blocking callers and losses older than this"},
                  {.name = "force", .help = "proceed even if callers may be cut off"},
                  {.name = "undo", .help = "reopen the ports and restore the earlier intentions"},
                  {.name = "dry-run", .help = "show the callers and the plan, and change nothing"},

@@ -12,11 +12,14 @@ namespace {
 
 constexpr auto kRelayableRoutes = std::to_array<std::string_view>(
     {"/v1/mesh/doctor", "/v1/mesh/connections", "/v1/mesh/explain", "/v1/mesh/probe", "/v1/mesh/tax",
-     "/v1/mesh/traffic", kTapRoute, kLogRoute, "/v1/mesh/drain", "/v1/mesh/undrain"});
+     "/v1/mesh/traffic", kTapRoute, kLogRoute, "/v1/mesh/drain", "/v1/mesh/undrain",
+     "/v1/mesh/protect/verify"});
 
 // The target decides. Checking here as well hides which nodes exist from a caller without access.
 model::Need need_at_origin(const Route& route, Call& call, std::string_view node) {
   if (const auto need = route.need_for(call.rights(), node)) return *need;
+  if (route.path == "/v1/mesh/protect/verify")
+    return model::intentions_to(call.target().query.get("service").value_or(""), model::AclAccess::Write);
   return call.target().query.get("service") ? model::kOwnsSomeService
                                             : to_write(model::AclResource::Node, node);
 }

@@ -34,6 +34,7 @@ class CallerPlanner {
       if (!model::same_name(flow.destination, in_.service)) continue;
       MeshCaller& caller = mesh_[flow.source];
       caller.count += flow.count;
+      caller.first_seen = std::min(caller.first_seen, flow.first_seen);
       caller.last_seen = std::max(caller.last_seen, flow.last_seen);
       if (verdict_of(flow) == model::Verdict::Allowed)
         caller.last_allowed = std::max(caller.last_allowed, flow.last_seen);
@@ -71,6 +72,7 @@ class CallerPlanner {
  private:
   struct MeshCaller {
     std::uint64_t count = 0;
+    WallTime first_seen = WallTime::max();
     WallTime last_seen{};
     WallTime last_allowed{};  // by intentions, not by a grant
   };
@@ -119,18 +121,27 @@ class CallerPlanner {
     const bool excepted =
         stored.stage == model::ProtectionStage::Protected && is_spared(stored, caller.address);
     if (ports_closed_ && !excepted && flow.open == 0)
-      return with_need(caller, CallerNeed::Nothing, "the ports are already closed");
-    if (!flow.captured && is_spared(in_.wanted, caller.address))
-      return with_need(caller, CallerNeed::Nothing, "may still connect directly");
-    if (!flow.source.empty() && in_.rules.denies_by_name(flow.source))
-      return with_need(caller, CallerNeed::Nothing, "an intention denies it, so it will be cut off");
+      return with_need(caller, CallerNeed::Nothing,
+                       flow.captured
+                           ? "now uses the mesh"
+                           : "its direct connections are refused; allow and capture it if it needs access");
+    const bool spared = is_spared(in_.wanted, caller.address);
+    if (spared && !flow.captured) return with_need(caller, CallerNeed::Nothing, "may still connect directly");
+    const bool ignored = flow.open == 0 && flow.last_seen < in_.ignored_before;
+    const bool moved = (flow.captured && (flow.open == 0 || spared)) || (flow.open == 0 && has_moved(flow));
+    if (!flow.source.empty() && in_.rules.denies_by_name(flow.source)) {
+      if (moved || ignored) return with_need(caller, CallerNeed::Nothing, "an intention denies it");
+      return with_need(caller, CallerNeed::Exception,
+                       fmt::format("an intention denies it; stop it, change that rule, or use --except {}",
+                                   caller.address));
+    }
     const bool allowed = !flow.source.empty() && admits(enforced, flow.source, in_.service);
     const bool is_service = !flow.source.empty() && !is_whole_host(flow.source);
-    const CallerNeed rule = is_service && !allowed ? CallerNeed::Rule : CallerNeed::Nothing;
-    if (flow.open == 0 && (is_service || allowed) && (flow.captured || has_moved(flow)))
-      return with_need(caller, rule, "now uses the mesh");
-    if (flow.open == 0 && flow.last_seen < in_.ignored_before)
-      return with_need(caller, rule, "ignored; its direct connections will be refused");
+    // Once the service is protected, a missing rule is the operator's decision.
+    const bool gets_rule = is_service && !allowed && stored.stage != model::ProtectionStage::Protected;
+    const CallerNeed rule = gets_rule ? CallerNeed::Rule : CallerNeed::Nothing;
+    if (moved && (is_service || allowed)) return with_need(caller, rule, "now uses the mesh");
+    if (ignored) return with_need(caller, rule, "ignored; its direct connections will be refused");
     return flow.source.empty() ? unknown_caller(caller)
                                : unmoved_caller(caller, is_service || allowed, flow.captured);
   }
@@ -143,11 +154,12 @@ class CallerPlanner {
                                       : fmt::format("{} ({} on {})", flow.source, unit, flow.node);
   }
 
-  // Flows are merged across hosts, so they prove a change to the mesh name only for a service with one
-  // instance.
+  // Flows are merged across hosts and units. They prove a change to the mesh name only for a service with one
+  // instance, and only if they began when the direct connections ended.
   [[nodiscard]] bool has_moved(const model::DirectFlow& flow) const {
     const auto seen = mesh_.find(flow.source);
-    return seen != mesh_.end() && seen->second.last_allowed > flow.last_seen + kCallerReportLag &&
+    return seen != mesh_.end() && seen->second.first_seen + kCallerReportLag >= flow.last_seen &&
+           seen->second.last_allowed > flow.last_seen + kCallerReportLag &&
            in_.catalog.instance_count(flow.source) == 1;
   }
 

@@ -22,6 +22,12 @@ Result<ProtectStep> protect_step(std::string_view text) {
 Result<ProtectRequest> protect_request(Call& call) {
   MESH_TRY_STATUS(call.check_datacenter());
   const net::QueryParameters& query = call.target().query;
+  const std::string_view service = query.get("service").value_or("");
+  model::Rights& rights = call.rights();
+  MESH_TRY_STATUS(rights.require(model::intentions_to(service, model::AclAccess::Read)));
+  // The plan shows traffic, which otherwise needs operator:read.
+  if (!rights.allows(to_read(model::AclResource::Operator)))
+    MESH_TRY_STATUS(rights.require(model::intentions_to(service, model::AclAccess::Write)));
   MESH_TRY(flows, flows_request(call));
   if (!model::name_fault(flows.service).empty() || flows.service == model::kAnyService)
     return error(Code::Invalid, "service must name one service of this cluster");
@@ -39,32 +45,48 @@ Result<ProtectRequest> protect_request(Call& call) {
       if (!network.empty()) request.except->emplace_back(network);
     MESH_TRY_STATUS(model::check_protection_exceptions(*request.except));
   }
-  model::Rights& rights = call.rights();
-  MESH_TRY_STATUS(rights.require(model::intentions_to(request.service, model::AclAccess::Read)));
-  // The plan shows traffic, which otherwise needs operator:read.
-  if (!rights.allows(to_read(model::AclResource::Operator)))
-    MESH_TRY_STATUS(rights.require(model::intentions_to(request.service, model::AclAccess::Write)));
   return request;
 }
 
 using RecordJob = UniqueFunction<Status(const model::Catalog&, const model::FlowsResponse&, JsonWriter&)>;
 
-// Fetches the leader's record, then runs the job off the loop.
-void run_with_record(std::unique_ptr<Call> call, const model::FlowsRequest& request, RecordJob job) {
+void run_record_job(std::unique_ptr<Call> call, model::FlowsResponse record, RecordJob job) {
+  model::Catalog catalog = call->view().catalog;
+  ApiJobs& jobs = call->parts().mesh->jobs;
+  jobs.run(std::move(call), [run = std::move(job), catalog = std::move(catalog), flows = std::move(record)](
+                                JsonWriter& out) mutable { return run(catalog, flows, out); });
+}
+
+using OnRecord = UniqueFunction<void(std::unique_ptr<Call>, model::FlowsResponse)>;
+
+// An error ends the call.
+void fetch_record(std::unique_ptr<Call> call, const model::FlowsRequest& request, OnRecord then) {
   if (!call->view().connected) return call->fail(error(Code::Unavailable, "no server is reachable"));
   const FairQuota::Slot slot = admit_query(*call);
   if (slot == nullptr) return;
-  ApiParts& parts = call->parts();
+  ServerClient& servers = call->parts().servers;
   const MonoTime deadline = call->deadline(kReadTime);
-  parts.servers.ask<model::FlowsResponse>(
+  servers.ask<model::FlowsResponse>(
       {model::kFlowsPath}, encode(request), deadline,
-      [&parts, call = std::move(call), job = std::move(job),
-       slot](Result<model::FlowsResponse> record) mutable {
-        if (!record.ok()) return call->fail(record.error());
-        model::Catalog catalog = call->view().catalog;
-        parts.mesh->jobs.run(std::move(call),
-                             [run = std::move(job), catalog = std::move(catalog), flows = std::move(*record)](
-                                 JsonWriter& out) mutable { return run(catalog, flows, out); });
+      [call = std::move(call), next = std::move(then), slot](Result<model::FlowsResponse> record) mutable {
+        record.ok() ? next(std::move(call), std::move(*record)) : call->fail(record.error());
+      });
+}
+
+// The job gets every recorded caller, but only the gaps within the request's `since`.
+void run_with_record(std::unique_ptr<Call> call, const model::FlowsRequest& request, RecordJob job) {
+  fetch_record(
+      std::move(call), request,
+      [request, run = std::move(job)](std::unique_ptr<Call> first, model::FlowsResponse recent) mutable {
+        if (request.since == Duration())
+          return run_record_job(std::move(first), std::move(recent), std::move(run));
+        fetch_record(std::move(first), {.service = request.service},
+                     [coverage = std::move(recent.coverage), last = std::move(run)](
+                         std::unique_ptr<Call> second, model::FlowsResponse all) mutable {
+                       if (all.coverage && coverage && all.left_out == 0)
+                         all.coverage->gaps = std::move(coverage->gaps);
+                       run_record_job(std::move(second), std::move(all), std::move(last));
+                     });
       });
 }
 
@@ -80,7 +102,7 @@ void handlers::mesh_protect(std::unique_ptr<Call> call) {
   if (needs_complete_catalog(*call)) return forward_to_server(std::move(call), &mesh_protect);
   const Status writable =
       server_side_rights(*call).require(model::intentions_to(request->service, model::AclAccess::Write));
-  const model::FlowsRequest flows{.service = request->service};
+  const model::FlowsRequest flows{.service = request->service, .since = request->since};
   RecordJob job = [asked = std::move(*request), reader = call->rights(), writable](
                       const model::Catalog& catalog, const model::FlowsResponse& record,
                       JsonWriter& out) -> Status {

@@ -45,10 +45,11 @@ bool is_unreachable_directly(const model::HostPorts& host) {
 class ProtectPlanner {
  public:
   ProtectPlanner(const ProtectRequest& request, const model::Catalog& catalog,
-                 const model::FlowsResponse& record, WallTime now)
+                 const model::FlowsResponse& record, const model::Rights& reader, WallTime now)
       : request_(request),
         catalog_(catalog),
         record_(record),
+        reader_(reader),
         now_(now),
         rules_(catalog, request.service),
         stored_(rules_.protection()),
@@ -100,7 +101,8 @@ class ProtectPlanner {
     for (const model::PlannedCaller& caller : plan_.callers) {
       // With `force`, a service that still connects directly gets its rule, so that it works once it is
       // moved.
-      const bool will_move = caller.need == CallerNeed::Restart || caller.need == CallerNeed::Capture;
+      const bool will_move = stored_.stage != ProtectionStage::Protected &&
+                             (caller.need == CallerNeed::Restart || caller.need == CallerNeed::Capture);
       if (caller.need == CallerNeed::Rule ||
           (will_move && !admits(without_callers, caller.source, request_.service)))
         rules_.allow(rules, caller.source);
@@ -108,13 +110,35 @@ class ProtectPlanner {
     return rules;
   }
 
+  // What the stored stage asks of the hosts.
+  [[nodiscard]] Exposure required_exposure() const {
+    if (stored_.stage == ProtectionStage::Open || stored_.is_public) return Exposure::Open;
+    return stored_.stage == ProtectionStage::Protected ? Exposure::Mesh : Exposure::Count;
+  }
+
+  // Empty if the host applies the stored stage.
+  [[nodiscard]] std::string pending_reason(const model::HostPorts& host) const {
+    const Exposure required = required_exposure();
+    const std::string cause = host.fault.empty() ? "" : ": " + host.fault;
+    if (host.exposure < required)
+      return fmt::format(
+          "{} {}{}", host.node,
+          required == Exposure::Mesh ? "has not closed the ports" : "is not counting connections", cause);
+    if (host.exposure == Exposure::Mesh && required != Exposure::Mesh && host.declared != Exposure::Mesh)
+      return fmt::format("{} has not reopened the ports{}", host.node, cause);
+    if (required == Exposure::Count && host.counted_since == WallTime())
+      return fmt::format("the callers of {} are not being identified yet", host.node);
+    return {};
+  }
+
   void describe_hosts() {
-    const bool closes = stored_.stage == ProtectionStage::Protected && !stored_.is_public;
+    const bool is_open = stored_.stage == ProtectionStage::Open;
     plan_.since = stored_.since;
+    if (!is_open && record_.coverage) plan_.since = std::max(plan_.since, record_.coverage->since);
     for (const std::string& name : hosts_) {
       const auto found = ports_.find(name);
       if (found == ports_.end()) {
-        if (stored_.stage != ProtectionStage::Open)
+        if (!is_open || request_.step == ProtectStep::Undo)
           plan_.pending.push_back(name + " has not reported its ports");
         continue;
       }
@@ -124,23 +148,16 @@ class ProtectPlanner {
         undeclared_.insert(name);
         continue;
       }
-      const Exposure wanted =
-          std::max(*host.declared, closes                                       ? Exposure::Mesh
-                                   : stored_.stage == ProtectionStage::Observed ? Exposure::Count
-                                                                                : Exposure::Open);
-      const std::string cause = host.fault.empty() ? "" : ": " + host.fault;
-      if (host.exposure < wanted && stored_.stage != ProtectionStage::Open) {
-        plan_.pending.push_back(fmt::format(
-            "{} {}{}", name, closes ? "has not closed the ports" : "is not counting connections", cause));
-      } else if (host.exposure == Exposure::Mesh && wanted != Exposure::Mesh) {
-        plan_.pending.push_back(fmt::format("{} has not reopened the ports{}", name, cause));
-      } else if (stored_.stage == ProtectionStage::Observed && host.counted_since == WallTime()) {
-        plan_.pending.push_back(fmt::format("the callers of {} are not being identified yet", name));
-      }
-      if (stored_.stage == ProtectionStage::Observed) plan_.since = std::max(plan_.since, host.counted_since);
+      if (std::string reason = pending_reason(host); !reason.empty())
+        plan_.pending.push_back(std::move(reason));
+      if (required_exposure() == Exposure::Count) plan_.since = std::max(plan_.since, host.counted_since);
     }
-    if (stored_.stage != ProtectionStage::Open && plan_.pending.empty())
-      plan_.observed = std::max(now_ - plan_.since, Duration());
+    if (!is_open && plan_.pending.empty()) plan_.observed = std::max(now_ - plan_.since, Duration());
+  }
+
+  [[nodiscard]] std::string visible_node(const std::string& name) const {
+    return name.empty() || reader_.allows(to_read(model::AclResource::Node, name)) ? name
+                                                                                   : "a host that ACLs hide";
   }
 
   [[nodiscard]] bool is_down(const model::Node& node) const {
@@ -152,7 +169,11 @@ class ProtectPlanner {
     if (!record_.coverage)
       plan_.gaps.emplace_back("the leader runs an older release, and cannot tell what it lacks");
     if (record_.coverage)
-      for (const model::RecordGap& gap : record_.coverage->gaps) plan_.gaps.push_back(gap.text);
+      for (const model::RecordGap& gap : record_.coverage->gaps)
+        if (!gap.paths_only)
+          plan_.gaps.push_back(visible_node(gap.node) == gap.node
+                                   ? gap.text
+                                   : "the record of a host that ACLs hide is incomplete");
     if (!undeclared_.empty())
       plan_.gaps.push_back(
           fmt::format("no file on {} declares its ports, so they can be neither watched nor closed; "
@@ -167,10 +188,10 @@ class ProtectPlanner {
     NameSet down_callers;
     std::size_t down_others = 0;
     for (const model::Node* node : catalog_.nodes()) {
-      if (!host_supports(*node, model::kProtectionLevel)) outdated_.insert(node->name);
+      if (!host_supports(*node, model::kProtectionLevel)) outdated_.insert(visible_node(node->name));
       if (!is_down(*node) || hosts_.contains(node->name)) continue;
       if (calling.contains(node->name))
-        down_callers.insert(node->name);
+        down_callers.insert(visible_node(node->name));
       else
         ++down_others;
     }
@@ -189,9 +210,8 @@ class ProtectPlanner {
       const auto found = ports_.find(name);
       if (found == ports_.end()) return name + " has not reported its ports";
       const model::HostPorts& host = *found->second;
-      const bool closed_by_others =
-          host.exposure == Exposure::Mesh && stored_.stage != ProtectionStage::Protected;
-      if (host.declared == Exposure::Mesh || closed_by_others) return "its ports are closed on " + name;
+      if (host.declared == Exposure::Mesh || host.exposure == Exposure::Mesh)
+        return "its ports are closed on " + name;
       if (host.reach == model::PortReach::Local) return fmt::format("it listens only locally on {}", name);
       if (host.reach == model::PortReach::Unknown) return fmt::format("it is not listening on {}", name);
     }
@@ -205,7 +225,7 @@ class ProtectPlanner {
     const bool audits = stored_.stage == ProtectionStage::Observed && wildcard->audit;
     ServiceRules::Rules rules =
         rules_.observed(at_stage(ProtectionStage::Observed), audits || reason.empty());
-    if (admitted_wildcard(rules_.compiled(rules), request_.service) != model::kAnyService)
+    if (!admits_every_service(rules_.compiled(rules), request_.service))
       plan_.notes.push_back(
           fmt::format("calls through the mesh are not audited, because {}; allow each caller "
                       "before you capture it",
@@ -219,12 +239,15 @@ class ProtectPlanner {
     if (stored_.stage != ProtectionStage::Protected)
       return propose(observed_rules(), ProtectionStage::Observed, {});
     wanted_ = stored_;
-    plan_.notes.emplace_back("it is already protected; use --undo to observe it again");
+    plan_.notes.emplace_back("it is already protected");
   }
 
   void enforce(const ServiceRules::Rules& rules) {
     std::vector<std::string> risks;
     if (stored_.stage == ProtectionStage::Open) risks.emplace_back("it has not been observed");
+    if (stored_.is_public && !wanted_.is_public)
+      risks.emplace_back(
+          "its direct callers were not recorded while it was public; undo it, and observe it again");
     for (const model::PlannedCaller& caller : plan_.callers)
       if (caller.need != CallerNeed::Nothing && caller.need != CallerNeed::Rule)
         risks.push_back(caller.name + " would be cut off");
@@ -233,29 +256,40 @@ class ProtectPlanner {
     if (const std::string_view wildcard = admitted_wildcard(rules_.compiled(rules), request_.service);
         !wildcard.empty())
       risks.push_back(
-          fmt::format("the intention {} -> {} would still admit callers that no rule names; delete it",
+          fmt::format("the intention {} -> {} would still admit callers that no rule names; replace it with "
+                      "rules that name them",
                       wildcard, request_.service));
     propose(rules, ProtectionStage::Protected, std::move(risks));
   }
 
+  // Callers that have moved to the mesh depend on its rules, which their direct connections did not.
   void undo() {
-    const ServiceRules::Rules restored = rules_.restored();
-    const std::vector<std::string> denied =
-        mesh_callers_denied_by(caller_inputs(), rules_.compiled(restored));
-    std::string obstacle;
-    if (!denied.empty())
-      obstacle = fmt::format("the earlier rules would deny {}, whose calls now go through the mesh",
-                             name_list({denied.begin(), denied.end()}));
-    else if (!plan_.gaps.empty() &&
-             admitted_wildcard(rules_.compiled(restored), request_.service) != model::kAnyService)
-      obstacle = "the earlier rules may deny callers that the record lacks";
-    if (obstacle.empty() || request_.force || stored_.stage != ProtectionStage::Protected) {
-      wanted_ = {};
-      return propose(restored, ProtectionStage::Open,
-                     obstacle.empty() ? std::vector<std::string>() : std::vector{std::move(obstacle)});
+    wanted_ = {};
+    ServiceRules::Rules rules = rules_.restored();
+    const bool may_lack_callers =
+        !plan_.gaps.empty() && !admits_every_service(rules_.compiled(rules), request_.service);
+    if (stored_.stage == ProtectionStage::Protected && !request_.force) {
+      const std::vector<std::string> denied = mesh_callers_denied_by(caller_inputs(), rules_.compiled(rules));
+      NameSet retained;
+      for (const auto& [source, rule] : rules_.stored()) {
+        const bool needed = may_lack_callers || std::ranges::count(denied, source) != 0;
+        if (needed && !rule.protection && !denies_everything(rule) && rules.emplace(source, rule).second)
+          retained.insert(source);
+      }
+      if (!retained.empty())
+        plan_.notes.push_back(fmt::format(
+            "the rules for {} remain, because the earlier rules would deny their calls through the mesh",
+            name_list(retained)));
     }
-    plan_.notes.push_back(fmt::format("it returns only to observation, because {}", obstacle));
-    propose(observed_rules(), ProtectionStage::Observed, {});
+    std::vector<std::string> risks;
+    if (const auto denied = mesh_callers_denied_by(caller_inputs(), rules_.compiled(rules)); !denied.empty())
+      risks.push_back(
+          fmt::format("the earlier rules would deny {}, whose calls now go through the mesh; allow them, or "
+                      "end their capture and use --force",
+                      name_list({denied.begin(), denied.end()})));
+    else if (may_lack_callers && stored_.stage != ProtectionStage::Protected)
+      risks.emplace_back("the earlier rules may deny callers that the record lacks");
+    propose(rules, ProtectionStage::Open, std::move(risks));
   }
 
   // `force` accepts the risks.
@@ -279,6 +313,7 @@ class ProtectPlanner {
   const ProtectRequest& request_;
   const model::Catalog& catalog_;
   const model::FlowsResponse& record_;
+  const model::Rights& reader_;
   WallTime now_;
   ServiceRules rules_;
   model::Protection stored_;
@@ -338,7 +373,7 @@ model::ServiceProtection protection_of(const model::Catalog& catalog, const mode
 Result<model::ServicePlan> plan_protection(const ProtectRequest& request, const model::Catalog& catalog,
                                            const model::FlowsResponse& record, const model::Rights& reader,
                                            WallTime now) {
-  MESH_TRY(plan, ProtectPlanner(request, catalog, record, now).run());
+  MESH_TRY(plan, ProtectPlanner(request, catalog, record, reader, now).run());
   MESH_TRY_STATUS(check_plan_visible(plan, catalog, reader));
   return plan;
 }

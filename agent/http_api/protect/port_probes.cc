@@ -160,9 +160,9 @@ void probe_ports(std::unique_ptr<Call> call, const std::string& service) {
 
 void handlers::mesh_protect_verify(std::unique_ptr<Call> call) {
   const std::string service(call->target().query.get("service").value_or(""));
+  if (!call->permits(model::intentions_to(service, model::AclAccess::Write))) return;
   if (!model::name_fault(service).empty())
     return call->fail(error(Code::Invalid, "service must name a service"));
-  if (!call->permits(model::intentions_to(service, model::AclAccess::Write))) return;
   if (!call->view().catalog.is_partial()) return probe_ports(std::move(call), service);
   with_topics(std::move(call), {model::Topic::service(service)},
               [service](std::unique_ptr<Call> loaded) { probe_ports(std::move(loaded), service); });

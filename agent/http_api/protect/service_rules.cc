@@ -101,10 +101,14 @@ bool admits(const model::IntentionRules& rules, std::string_view source, std::st
   return decision.allowed || decision.by_request;
 }
 
+// No rule can name the callers "?" and "node/?".
+bool admits_every_service(const model::IntentionRules& rules, std::string_view service) {
+  return rules.decide("?", service).allowed;
+}
+
 std::string_view admitted_wildcard(const model::IntentionRules& rules, std::string_view service) {
-  // No rule can name these callers.
-  if (rules.decide("?", service).allowed) return model::kAnyService;
-  return rules.decide("node/?", service).allowed ? model::kAnyNode : "";
+  if (rules.allows_any("?", service)) return model::kAnyService;
+  return rules.allows_any("node/?", service) ? model::kAnyNode : "";
 }
 
 ServiceRules::ServiceRules(const model::Catalog& catalog, std::string service)
@@ -180,6 +184,12 @@ void ServiceRules::copy_overridden(Rules& rules, const Intention& wildcard) cons
   }
 }
 
+// For a rule `* -> SERVICE` that an operator has rewritten since the copies were made.
+void ServiceRules::retain_copies(Rules& rules) const {
+  for (const auto& [source, rule] : stored_)
+    if (rule.description == copied_description(rule)) rules.emplace(source, rule);
+}
+
 void ServiceRules::retain_allowed(Rules& rules) const {
   for (const auto& [source, rule] : stored_)
     if (rule.description == added_description(rule) && !denies_everything(rule)) rules.emplace(source, rule);
@@ -190,7 +200,7 @@ ServiceRules::Rules ServiceRules::observed(model::Protection protection, bool ma
   const bool had_wildcard = rules.contains(kEveryService);
   Intention wildcard = wildcard_rule(rules, std::move(protection));
   if (!had_wildcard && may_audit && only_the_default_denies()) set_action(wildcard, IntentionAction::Audit);
-  if (!had_wildcard) copy_overridden(rules, wildcard);
+  had_wildcard ? retain_copies(rules) : copy_overridden(rules, wildcard);
   if (!allows_everything(wildcard)) retain_allowed(rules);
   rules.insert_or_assign(kEveryService, std::move(wildcard));
   return rules;
@@ -201,11 +211,11 @@ ServiceRules::Rules ServiceRules::enforced(model::Protection protection) const {
   const bool had_wildcard = rules.contains(kEveryService);
   Intention wildcard = wildcard_rule(rules, std::move(protection));
   if (!had_wildcard || !decides_by_request(wildcard)) set_action(wildcard, IntentionAction::Deny);
-  if (!had_wildcard) copy_overridden(rules, wildcard);
+  had_wildcard ? retain_copies(rules) : copy_overridden(rules, wildcard);
   rules.insert_or_assign(kEveryService, std::move(wildcard));
   // "*" does not match processes that belong to no service.
   const std::string nodes(model::kAnyNode);
-  if (!rules.contains(nodes) && admitted_wildcard(compiled(rules), service_) == nodes) {
+  if (!rules.contains(nodes) && compiled(rules).allows_any("node/?", service_)) {
     Intention denial{
         .source = nodes, .destination = service_, .action = IntentionAction::Deny, .all_nodes = true};
     denial.description = added_description(denial);

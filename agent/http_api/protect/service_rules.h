@@ -19,6 +19,8 @@ namespace mesh::agent {
 // Whether a connection, or at least some requests, can be allowed.
 [[nodiscard]] bool admits(const model::IntentionRules& rules, std::string_view source,
                           std::string_view service);
+// Whether a service without a rule of its own may make any call.
+[[nodiscard]] bool admits_every_service(const model::IntentionRules& rules, std::string_view service);
 // The wildcard ("*" or "node/*") for callers that are admitted without a rule of their own. Empty: none are.
 [[nodiscard]] std::string_view admitted_wildcard(const model::IntentionRules& rules,
                                                  std::string_view service);
@@ -53,6 +55,7 @@ class ServiceRules {
   [[nodiscard]] model::Intention wildcard_rule(const Rules& earlier, model::Protection protection) const;
   [[nodiscard]] bool only_the_default_denies() const;
   void copy_overridden(Rules& rules, const model::Intention& wildcard) const;
+  void retain_copies(Rules& rules) const;
   void retain_allowed(Rules& rules) const;
 
   const model::Catalog& catalog_;

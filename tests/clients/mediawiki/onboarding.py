@@ -232,14 +232,16 @@ class Onboarding(Family):
         return self.keeps_working()
 
     def undo(self):
-        has(self.follow("meshctl protect --undo wiki db cache", "server"), "only to observation")
+        needed = {pair: action for pair, action in self.intentions().items() if action == "allow"}
+        has(self.follow("meshctl protect --undo wiki db cache", "server"), "the rules for front remain")
         same(self.direct_connections(), {"accepted"})
-        same(set(self.intentions()), {("*", service) for service in SERVICES})
+        same(self.intentions(), needed)
         self.execute(self.fleet.jobs, f"systemctl restart {JOB_RUNNER}")
         return self.keeps_working()
 
     def only_the_probes_block_a_new_protection(self):
         """This test's probes are recorded callers. Those by which `protect` verified the ports are not."""
+        self.server.run(*PROTECT.split(), "--observe", "--yes")
         plans = json.loads(self.server.run(*PROTECT.split(), "--dry-run", "--json", check=False)[1])
         for plan in plans["Services"]:
             tasks = {caller.get("Source", caller["Name"]): caller["Need"] for caller in plan["Callers"]

@@ -21,7 +21,7 @@ const STEPS: Record<Step, { title: string; goal: ProtectionStage; done: string }
     done: "The observation has begun. Enforce once every caller has run, including scheduled jobs.",
   },
   enforce: { title: "Protect", goal: "protected", done: "The intentions are enforced." },
-  undo: { title: "Undo the protection of", goal: "open", done: "The earlier state is restored." },
+  undo: { title: "Undo the protection of", goal: "open", done: "The protection is undone." },
 };
 
 const summaries = (plan: ServicePlan) => plan.Changes.map((change) => change.Summary).join("\n");
@@ -145,7 +145,7 @@ export function ProtectDialog({ step, initial }: { step: Step; initial: ServiceP
   const isWaiting = !!sent && (result.after !== sent || (!!plan && isRollingOut(plan, sent)));
   const hasChanges = !!plan?.Changes.length && !isWaiting;
   const isSettled = isCurrent && plan?.Stage === goal && !plan.Changes.length && !plan.Pending.length;
-  const isDone = isSettled && !isWaiting && sent?.Next === goal;
+  const isDone = isSettled && !isWaiting && !plan.Blockers.length && sent?.Next === goal;
   const progress = isWaiting
     ? "The changes are stored. Waiting for the hosts to apply them."
     : sent

@@ -49,10 +49,10 @@ export function ProtectionLoss({ service }: { service: string }) {
     (rule) => rule.SourceName === "*" && sameName(rule.DestinationName, service),
   )?.Protection;
   if (!protection) return null;
-  return closesPorts(protection) ? (
+  return protection.Stage === "protected" ? (
     <Notice>
-      <strong>This reopens the ports of {service}</strong> to direct connections from any machine, unless a
-      host's own files close them.
+      <strong>This intention protects {service}</strong>, so it cannot be deleted. First undo the{" "}
+      <a href={href("services", { tab: "protection" }, service)}>protection</a>.
     </Notice>
   ) : (
     <Notice tone="warn">This ends the observation of direct connections to {service}.</Notice>

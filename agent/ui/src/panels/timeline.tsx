@@ -8,7 +8,7 @@ import { Card, Empty, Loaded, Notice } from "../components/layout";
 import { usePaging } from "../components/paging";
 import { Ago, Diff, Status } from "../components/text";
 import { href } from "../router";
-import { ProtectionLoss, closesPorts } from "./protection-state";
+import { closesPorts } from "./protection-state";
 
 const nameOf = (entry: HistoryEntry) =>
   (entry.Kind === "token" && (entry.After ?? entry.Before)?.Description) || entry.Name.replace("->", "→");
@@ -67,7 +67,10 @@ export function UndoDialog({ entry }: { entry: HistoryEntry }) {
         <Diff lines={reversed} />
       </Card>
       {closesPorts(entry.After?.Protection) && !closesPorts(entry.Before?.Protection) && (
-        <ProtectionLoss service={entry.Name.replace(/.* -> /, "")} />
+        <Notice>
+          <strong>This reopens the ports of {entry.Name.replace(/.* -> /, "")}</strong> to direct connections
+          from any machine, unless a host's own files close them.
+        </Notice>
       )}
       <Notice tone="warn">
         {entry.Lines?.some((line) => line.startsWith("- CanaryStatus.State")) &&

@@ -8,3 +8,7 @@ unit_http_api = executable('unit_http_api',
   cpp_args: ['-DMESH_SOURCE_ROOT="@0@"'.format(meson.project_source_root())],
   dependencies: [agent_http_api, unit_test_dep])
 test('unit_http_api', unit_http_api)
+
+unit_protect = executable('unit_protect', 'protect/planner_test.cc',
+  include_directories: root, implicit_include_directories: false, cpp_pch: pch, dependencies: [agent_http_api, server, unit_test_dep])
+test('unit_protect', unit_protect)

@@ -76,7 +76,8 @@ struct Site : server::Applier {
   }
 
   void mesh_call(std::string source, WallTime at = kNow) {
-    record.flows.push_back({.source = std::move(source), .destination = "db", .last_seen = at, .count = 1});
+    record.flows.push_back(
+        {.source = std::move(source), .destination = "db", .first_seen = at, .last_seen = at, .count = 1});
   }
   model::DirectFlow& direct_call(std::string source, WallTime at = kNow) {
     return record.direct.emplace_back(model::DirectFlow{.destination = "db",
@@ -113,7 +114,8 @@ struct Site : server::Applier {
     }
     model::HostPorts& host = record.ports.front();
     const bool closes = planned.next == ProtectionStage::Protected && !planned.is_public;
-    const Exposure counts = planned.next == ProtectionStage::Observed ? Exposure::Count : Exposure::Open;
+    const Exposure counts =
+        planned.next == ProtectionStage::Observed && !planned.is_public ? Exposure::Count : Exposure::Open;
     host.exposure = std::max(host.declared.value_or(Exposure::Open), closes ? Exposure::Mesh : counts);
     host.counted_since = kNow - hours(1);
     return planned;
@@ -136,7 +138,7 @@ struct Site : server::Applier {
 
 using Rules = std::set<std::string>;
 
-TEST_CASE("a service is observed, then protected for its callers, and then observed again") {
+TEST_CASE("a service is observed, then protected for its callers, and then opened again") {
   Site site;
   EXPECT_EQ(site.listed().state, ProtectionStage::Open);
   site.step();
@@ -149,8 +151,8 @@ TEST_CASE("a service is observed, then protected for its callers, and then obser
   EXPECT(site.plan().changes.empty());
   EXPECT(site.plan({.step = ProtectStep::Observe}).changes.empty());
 
-  EXPECT_EQ(site.step({.step = ProtectStep::Undo}).next, ProtectionStage::Observed);
-  EXPECT_EQ(site.rules(), (Rules{"audit * db!"}));
+  site.step({.step = ProtectStep::Undo});
+  EXPECT_EQ(site.rules(), (Rules{"allow web db"}));
   EXPECT_EQ(site.plan({.step = ProtectStep::Undo}).blockers.size(), 1U);
   site.step({.step = ProtectStep::Undo, .force = true});
   EXPECT_EQ(site.rules(), Rules());
@@ -211,6 +213,9 @@ TEST_CASE("each direct caller blocks the protection until it no longer depends o
   flow.captured = false;
   site.mesh_call("web");
   EXPECT_EQ(need(), CallerNeed::Rule);
+  site.record.flows.back().first_seen = kNow - hours(1);  // another of its units always used the mesh
+  EXPECT_EQ(need(), CallerNeed::Capture);
+  site.record.flows.back().first_seen = kNow;
   site.add_host(3, "web");
   EXPECT_EQ(need(), CallerNeed::Capture);
 
@@ -228,6 +233,48 @@ TEST_CASE("narrowing the exceptions is blocked by a caller that uses one") {
   site.step({.except = Lines{"10.0.0.2"}});
   EXPECT_EQ(site.plan().except, Lines{"10.0.0.2"});
   EXPECT_EQ(site.plan({.except = Lines()}).blockers.size(), 1U);
+}
+
+TEST_CASE("a public service needs no counting, and must be observed again before its ports close") {
+  Site site;
+  site.step({.is_public = true});
+  site.direct_call("web").captured = true;
+  site.step();
+  EXPECT(site.listed().is_public);
+  EXPECT_EQ(site.plan({.is_public = false}).blockers.size(), 1U);
+  site.run(model::IntentionDeleteCommand{.source = "web", .destination = "db"});
+  EXPECT(site.plan().changes.empty());
+}
+
+TEST_CASE("a denied caller that still connects directly blocks the protection") {
+  Site site;
+  site.rule("web", "*", IntentionAction::Deny);
+  site.step();
+  site.direct_call("web").open = 1;
+  EXPECT_EQ(site.plan().blockers.size(), 1U);
+  site.step({.force = true});
+  EXPECT_FALSE(site.allows("web"));
+}
+
+TEST_CASE("a service is not protected while its permissions admit every caller") {
+  Site site;
+  const model::Permission pages{.action = IntentionAction::Allow, .http = {.path_prefix = "/"}};
+  REQUIRE(site.write({.source = "*", .destination = "db", .permissions = {pages}}).ok());
+  site.step();
+  EXPECT_EQ(site.plan().blockers.size(), 1U);
+  site.step({.force = true});
+  EXPECT_EQ(site.listed().state, ProtectionStage::Open);
+}
+
+TEST_CASE("the observation is no longer than the record, and an undo needs each host's report") {
+  Site site(true);
+  site.step();
+  site.record.coverage->since = kNow - minutes(5);
+  EXPECT_EQ(site.plan().observed, minutes(5));
+  site.step();
+  site.step({.step = ProtectStep::Undo});
+  site.record.ports.clear();
+  EXPECT_EQ(site.plan({.step = ProtectStep::Undo}).pending, Lines{"host-1 has not reported its ports"});
 }
 
 TEST_CASE("no plan allows a whole host") {
@@ -340,10 +387,9 @@ TEST_CASE("under any intentions, no step overrides a denial or cuts off a caller
     EXPECT_FALSE(site.allows("other"));
     EXPECT_EQ(site.allows("node/host-3"), admits_nodes);
 
-    if (site.step({.step = ProtectStep::Undo}).next != ProtectionStage::Open) {
-      callers.clear();
+    site.step({.step = ProtectStep::Undo});
+    if (!before.decide("web", "db").allowed && callers.erase("web") != 0)
       site.step({.step = ProtectStep::Undo, .force = true});
-    }
     EXPECT_EQ(site.rules(), earlier);
   }
 }
