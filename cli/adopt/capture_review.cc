@@ -125,6 +125,11 @@ Result<CaptureFacts> read_capture_facts(Client& client, const Sight& sight, cons
     if (++inspected <= kDenialsInspectedMax) {
       MESH_TRY(instances, instances_of(client, self, service));
       if (std::ranges::none_of(instances, can_be_called_directly)) continue;
+      // A service calls itself only as a cluster, whose members are pinned.
+      const auto is_other_member = [](const Registered& one) {
+        return !one.on_this_host && model::has_dialed_directly(one.instance);
+      };
+      if (model::same_name(service, name) && std::ranges::none_of(instances, is_other_member)) continue;
     }
     facts.callees.push_back(std::move(callee));
   }

@@ -250,7 +250,7 @@ std::vector<NeededIntention> intentions_of(const Sight& sight, const std::string
   for (const SeenCall& call : sight.calls)
     if (!call.service.empty()) add({name, call.service, "it connects to " + call.address});
   for (const SeenCaller& caller : sight.callers)
-    if (!caller.node.empty()) add({"node/" + caller.node, name, caller.address + " calls it; if the caller is a service, use the service name instead"});
+    if (!caller.node.empty()) add({"node/" + caller.node, name, caller.address + " calls it; this admits the whole host, so prefer to adopt the caller"});
   return all;
 }
 

@@ -182,6 +182,8 @@ Status await_drain(Invocation& run, DrainTarget& target, Duration limit) {
   Status finished = target.await({obstacle, limit, sampled_quiet});
   print_drain_caveats(target.status());
   if (!finished.ok()) return finished;
+  if (run.has("strict"))
+    fmt::print(stderr, "note: short direct connections from the instance's own host cannot always be seen\n");
   run.show(target.json(), target.status().evidence
                               ? fmt::format("{} is drained\n", target.name())
                               : fmt::format("{} is in maintenance mode, and no open call was seen for {}\n",

@@ -4,7 +4,7 @@ namespace mesh::cli {
 
 std::vector<std::string_view> first_commands() {
   return {"cluster init", "token join",       "join",   "dns enable", "adopt", "services list",
-          "protect",      "intentions allow", "status", "explain",    "doctor"};
+          "protect",      "intentions allow", "status", "doctor"};
 }
 
 std::vector<Topic> help_topics() {
