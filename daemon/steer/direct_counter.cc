@@ -7,7 +7,6 @@
 #include "agent/capture/direct_connections.h"
 #include "daemon/steer/bpf/exposure_guard.h"
 #include "daemon/steer/nft/nft_exposure.h"
-#include "daemon/steer/nft/nftables.h"
 
 namespace mesh::steer {
 namespace {
@@ -23,7 +22,7 @@ void add_inbound_counts(const std::string& bpf_folder, agent::DirectCounts& coun
     entry.port = port;
     return entry;
   };
-  const auto in_nftables = nft_has_table(kNftExposureTable) ? nft_outsiders() : std::vector<Outsider>();
+  const auto in_nftables = nft_outsiders();
   const auto in_bpf = ExposureGuard(bpf_folder).bpf_outsiders();
   for (const Outsider& one : in_nftables) entry_of(one).nftables = one.connections;
   for (const Outsider& one : in_bpf) entry_of(one).bpf = one.connections;

@@ -15,6 +15,8 @@ namespace {
 
 // After a change, the time in which meshd-steer has usually applied it.
 constexpr Duration kDirectSettleTime = milliseconds(250);
+// After a change, samples stay frequent for this long, in case meshd-steer is slower.
+constexpr Duration kDirectAlertTime = seconds(10);
 constexpr Duration kFirstDirectLookPause = milliseconds(20);
 // A host with very many sockets spends at most one part in this many on listing them.
 constexpr int kListingTimeShare = 20;
@@ -87,6 +89,7 @@ DirectWatch::DirectWatch(net::Loop& loop, agent::FlowHistory& history, const age
       steering_(steering),
       cgroup_root_(net::CgroupTree::find_root().value_or("")),
       started_at_(loop.now()),
+      quiet_from_(started_at_ + kDirectAlertTime),
       timer_(loop, [this] { look(); }),
       worker_(loop.ref(), net::WorkerPool::blocking()) {
   history_.set_on_watched([this] { look_soon(); });
@@ -101,13 +104,15 @@ void DirectWatch::on_view(const agent::AgentViewPtr& view) {
     });
   if (before == nullptr)
     timer_.start_after(kFirstDirectLookPause);
-  else if (!before->local.services().same_version(local.services()))
+  else if (!before->local.services().same_version(local.services()) ||
+           before->local.protections() != local.protections())
     look_soon();
 }
 
 void DirectWatch::look_soon() {
   if (view_ == nullptr) return;
   next_listing_ = {};
+  quiet_from_ = loop_.now() + kDirectAlertTime;
   again_ = looking_;
   if (!looking_) timer_.start_at(std::min(timer_.deadline(), loop_.now() + kDirectSettleTime));
 }
@@ -172,9 +177,9 @@ DirectWatch::Sample DirectWatch::take_sample(Plan plan) {
 void DirectWatch::record(Sample sample) {
   looking_ = false;
   const WallTime now = wall_now();
+  const Duration rest = observing_ || sample.services.counts() ? Duration{} : kDirectQuietInterval;
   if (sample.plan.lists_connections) {
     record_connections(sample, now);
-    const Duration rest = observing_ || sample.services.counts() ? Duration{} : kDirectQuietInterval;
     if (!again_) next_listing_ = loop_.now() + std::max(rest, kListingTimeShare * sample.listing_time);
   }
   identify_callers();
@@ -189,7 +194,10 @@ void DirectWatch::record(Sample sample) {
     }
   }
   history_.set_host(host_);
-  timer_.start_after(std::exchange(again_, false) ? kDirectSettleTime : kDirectLookInterval);
+  if (std::exchange(again_, false)) return timer_.start_after(kDirectSettleTime);
+  const MonoTime quiet_look =
+      loop_.now() < quiet_from_ ? MonoTime{} : std::min(next_listing_, loop_.now() + rest);
+  timer_.start_at(std::max(loop_.now() + kDirectLookInterval, quiet_look));
 }
 
 void DirectWatch::record_connections(const Sample& sample, WallTime now) {

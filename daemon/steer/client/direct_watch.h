@@ -17,7 +17,7 @@
 namespace mesh::daemon {
 
 inline constexpr Duration kDirectLookInterval = milliseconds(1500);
-// Between listings of connections while no service is observed, and no local port is counted.
+// Between samples while no service is observed, no local port is counted, and nothing has just changed.
 inline constexpr Duration kDirectQuietInterval = seconds(5);
 
 class DirectWatch final : public agent::AgentService {
@@ -56,6 +56,7 @@ class DirectWatch final : public agent::AgentService {
   bool hooked_ = false;                          // meshd-steer may still count dials
   bool looking_ = false;
   bool again_ = false;
+  MonoTime quiet_from_{};
   MonoTime next_listing_{};
   MonoTime next_query_{};
   net::Timer timer_;

@@ -1,7 +1,6 @@
 #include "daemon/steer/nft/nft_exposure.h"
 
 #include <algorithm>
-#include <sstream>
 
 #include <fmt/core.h>
 
@@ -74,20 +73,6 @@ std::string port_rules(const agent::GuardedPort& port) {
   return out;
 }
 
-// An element is listed as "ADDRESS . PORT counter packets N bytes N", with its expiry before or after the
-// counter.
-void parse_outsiders(const std::string& listing, std::vector<Outsider>& found) {
-  std::istringstream words(listing);
-  Outsider outsider;
-  for (std::string previous, word; words >> word; previous = word) {
-    if (previous == "set") outsider.udp = word.starts_with("udp");
-    if (word == "packets" && words >> outsider.connections) found.push_back(outsider);
-    if (word != ".") continue;
-    if (const auto ip = net::IpAddress::parse(previous); ip.ok() && words >> outsider.port)
-      outsider.from = *ip;
-  }
-}
-
 }  // namespace
 
 Status nft_guard(const std::vector<agent::GuardedPort>& ports) {
@@ -112,13 +97,6 @@ Status nft_guard(const std::vector<agent::GuardedPort>& ports) {
   if (!local.ok()) return local.error();
   LOG_WARN("`exposure` does not cover ports that NAT forwards to containers", {"cause", complete.error()});
   return {};
-}
-
-std::vector<Outsider> nft_outsiders() {
-  std::vector<Outsider> found;
-  if (const auto listing = nft_run(fmt::format("list table {}\n", kNftExposureTable)); listing.ok())
-    parse_outsiders(listing->substr(0, listing->find("chain ")), found);
-  return found;
 }
 
 }  // namespace mesh::steer
