@@ -92,8 +92,8 @@ class Test:
         self.guest, self.run = guest, guest.run
 
     def steps(self):
-        return [self.steering, self.caller_identity, self.host_facts, self.exposure, self.capture,
-                self.exited_senders, self.datagrams, self.port_ranges, self.egress, self.other_namespaces,
+        return [self.steering, self.caller_identity, self.host_facts, self.exposure, self.direct_callers,
+                self.capture, self.exited_senders, self.datagrams, self.port_ranges, self.egress, self.other_namespaces,
                 self.client_addresses,
                 self.declared_namespace, self.container_rules,
                 self.crash, self.daemons_stopped,
@@ -141,6 +141,19 @@ class Test:
     def exposure(self):
         same(self.run(f"get {DB}"), "hello")
         return same(self.run(f"{OUTSIDER} get {DB} {DB6} {UNGUARDED}"), "blocked blocked hello")
+
+    def direct_callers(self):
+        """The unit and its connection are gone before the agent looks."""
+        file = "/etc/meshd/conf.d/remote.yaml"
+        service = {"name": "remote", "address": REMOTE, "port": 80, "exposure": "count"}
+        self.run(f"echo '{json.dumps({'services': [service]})}' >{file} && meshctl reload")
+
+        def recorded():
+            same(self.legacy(REMOTE), "hello")
+            return "legacy.service" in self.run("meshctl flows --direct --service remote")
+        wait_until("the unit is recorded", recorded, 240, 5)
+        self.run(f"rm {file} && meshctl reload")
+        return "legacy.service"
 
     def capture(self):
         """Edits the file, so that the helper loads the programs. meshctl would load them as full root."""
