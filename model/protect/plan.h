@@ -9,10 +9,11 @@ namespace mesh::model {
 
 // What must happen before a caller survives the protection. `protect` adds the rule; the rest is for the
 // operator.
-#define MESH_CALLER_NEED_VALUES(E)                                                          \
-  E(0, Nothing, "nothing")                                                                  \
-  E(1, Rule, "rule") E(2, Restart, "restart") E(3, Capture, "capture") E(4, Adopt, "adopt") \
-      E(5, Exception, "exception") E(6, Identify, "identify")
+// clang-format off
+#define MESH_CALLER_NEED_VALUES(E)                                                                  \
+  E(0, Nothing, "nothing") E(1, Rule, "rule") E(2, Restart, "restart") E(3, Capture, "capture")     \
+  E(4, Adopt, "adopt") E(5, Exception, "exception") E(6, Identify, "identify")
+// clang-format on
 MESH_ENUM(CallerNeed, std::uint8_t, MESH_CALLER_NEED_VALUES)
 
 #define MESH_PLANNED_CALLER_FIELDS(F)                                                           \

@@ -64,7 +64,8 @@ class Protect:
         self.tokens = {}
         for service in ("db", "web"):
             self.server.http.put("/v1/acl/policy", {"Name": service, "Rules": RULES.format(service)})
-            secret = json.loads(self.server.http.call("PUT", "/v1/acl/token", {"Policies": [{"Name": service}]})[2])
+            token = {"Policies": [{"Name": service}]}
+            secret = json.loads(self.server.http.call("PUT", "/v1/acl/token", token)[2])
             self.tokens[service] = self.db.host.path(f"{service}.token")
             Path(self.tokens[service]).write_text(secret["SecretID"])
         wait_until("web reaches db", lambda: self.connects(self.web.host, "db.mesh", WEB_USER))
@@ -84,7 +85,8 @@ class Protect:
         def named():
             plan = self.server.http.json("/v1/mesh/protect?service=db")
             return {caller["Name"]: caller["Need"] for caller in plan["Callers"]}
-        wait_until("the record has both", lambda: named() == {"web": "rule", self.monitor.address: "exception"})
+        wait_until("the record has both",
+                   lambda: named() == {"web": "rule", self.monitor.address: "exception"})
         _, said = self.as_team("db", "--dry-run", status=1)
         expect(f"--except {self.monitor.address}" in said, said)
 
@@ -100,7 +102,8 @@ class Protect:
 
     def another_host_verifies_it(self):
         plan, _ = self.as_team("db", "--except", self.monitor.address, "--for", "0s")
-        expect([(one["From"], one["Result"]) for one in plan["Probes"]] == [(self.server.name, "refused")], plan)
+        probes = [(one["From"], one["Result"]) for one in plan["Probes"]]
+        expect(probes == [(self.server.name, "refused")], plan)
         expect(self.rules() == {("web", "allow"), ("*", "deny"), ("node/*", "deny")}, self.rules())
         expect(self.state() == "protected", self.state())
         expect(self.connects(self.web.host, "db.mesh", WEB_USER), "web is cut off")
@@ -121,8 +124,8 @@ class Protect:
 
     def steps(self):
         return [self.start, self.another_team_is_denied, self.the_first_run_only_observes,
-                self.an_outside_client_blocks_it, self.a_stopped_caller_blocks_it, self.another_host_verifies_it,
-                self.an_entry_that_omits_the_rule_opens_nothing, self.undo]
+                self.an_outside_client_blocks_it, self.a_stopped_caller_blocks_it,
+                self.another_host_verifies_it, self.an_entry_that_omits_the_rule_opens_nothing, self.undo]
 
 
 if __name__ == "__main__":

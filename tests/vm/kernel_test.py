@@ -93,8 +93,8 @@ class Test:
 
     def steps(self):
         return [self.steering, self.caller_identity, self.host_facts, self.exposure, self.direct_callers,
-                self.capture, self.exited_senders, self.datagrams, self.port_ranges, self.egress, self.other_namespaces,
-                self.client_addresses,
+                self.capture, self.exited_senders, self.datagrams, self.port_ranges, self.egress,
+                self.other_namespaces, self.client_addresses,
                 self.declared_namespace, self.container_rules,
                 self.crash, self.daemons_stopped,
                 self.reboot, self.reboot_without_bpf, self.policy_without_bpf, self.steering_without_bpf,

@@ -8,10 +8,9 @@ namespace mesh::agent {
 namespace {
 
 constexpr Duration kOriginCatchUpTimeout = seconds(1);
-constexpr auto kOtherForwardableRoutes =
-    std::to_array<std::string_view>({"/v1/coordinate/nodes", "/v1/coordinate/node/+node", "/v1/mesh/changes",
-                                     "/v1/mesh/history/state", "/v1/mesh/migration/rows", "/v1/mesh/protect",
-                                     "/v1/mesh/protection"});
+constexpr auto kOtherForwardableRoutes = std::to_array<std::string_view>(
+    {"/v1/coordinate/nodes", "/v1/coordinate/node/+node", "/v1/mesh/changes", "/v1/mesh/history/state",
+     "/v1/mesh/migration/rows", "/v1/mesh/protect", "/v1/mesh/protection"});
 
 Result<gossip::UserEvent> parse_sibling_event(ByteView body) {
   MESH_TRY(request, decode<model::FireEventRequest>(body));
