@@ -39,6 +39,7 @@ bool Core::serves() const { return role() == Role::Leader && !state_lost() && te
 Burden Core::burden() const { return node_->burden(); }
 std::uint32_t Core::command_level() const { return node_->command_level(); }
 MonoTime Core::leader_heard() const { return node_->leader_heard(); }
+MonoTime Core::stalled_since() const { return node_->stalled_since(); }
 const Configuration& Core::configuration() const { return node_->configuration(); }
 bool Core::configuration_committed() const { return node_->configuration_committed(); }
 std::vector<FollowerView> Core::followers() const { return node_->followers(); }

@@ -44,6 +44,8 @@ struct FollowerView {
   Burden burden = Burden::None;
   bool state_differs = false;  // from the leader's
   std::uint32_t command_level = 0;  // CoreOptions; 0: it has not told, or is of a release without levels
+  Index applied{};
+  Duration stalled_for{};  // it has responded for this long without applying any of the committed entries that it lacks
 };
 
 class Core {
@@ -80,6 +82,7 @@ class Core {
   [[nodiscard]] Burden burden() const;        // why this server should not lead
   [[nodiscard]] std::uint32_t command_level() const;  // CoreOptions
   [[nodiscard]] MonoTime leader_heard() const;  // follower: when the leader was last heard (age of stale reads)
+  [[nodiscard]] MonoTime stalled_since() const;  // it has applied none of a leader's committed entries since; kNever: it lacks none
   [[nodiscard]] const Configuration& configuration() const;  // in force
   [[nodiscard]] bool configuration_committed() const;
   [[nodiscard]] std::vector<FollowerView> followers() const;  // leader only, by id; else empty

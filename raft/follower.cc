@@ -23,23 +23,26 @@ bool Node::hear_leader(ServerId leader) {
 
 void Node::handle(const Message& message, const Heartbeat& heartbeat) {
   if (!hear_leader(message.from)) return;
+  check_acknowledged(heartbeat);
   note_repair(heartbeat.repair);
   const bool refuted = heartbeat.refuted.hash != 0 && heartbeat.refuted.hash == state_hashes_.at(heartbeat.refuted.index);
   if (refuted) lose_state();
   // A leader that has not heard of the damage counts on entries that are lost; others may stand in their place here.
   if (!damaged() || heartbeat.repair.nonce == damage_nonce_ || MESH_MUTANT(DamagedCommits))
-    commit_through(heartbeat.commit);
+    commit_through(MESH_MUTANT(DamagedCommits) ? heartbeat.commit : std::min(heartbeat.commit, verified()));
   send(message.from, answer_heartbeat(heartbeat));
 }
 
 void Node::handle(const Message& message, const AppendRequest& request) {
   if (!well_formed(message, request) || !hear_leader(message.from)) return;
   note_repair(request.repair);
+  leader_commit_ = std::max(leader_commit_, request.commit);
   if (receiver_.whole() && !log_.holds(receiver_.base().position)) return;  // the log is about to be replaced
   const LogPosition previous = request.previous;
   // What is committed here is equal in the leader's log, even where it was compacted away.
   const bool unchecked = MESH_MUTANT(PreviousNotChecked) && previous.index <= log_.last().index;
   if (previous.index > commit_ && !log_.holds(previous) && !unchecked) {
+    note_missing(previous.index);
     const LogPosition hint = log_.last_below(previous);
     send(message.from, AppendResponse{true, previous.index, hint, damage_nonce_});
     return;

@@ -146,6 +146,7 @@ void Node::settle() {
   hand_out_entries();
   deliver_applied_reads();
   finish_repair();
+  note_backlog();
   compact();
   if (auto batch = outbox_.take_batch()) actions_.persist = std::move(batch);
 }
@@ -208,6 +209,7 @@ void Node::on(Applied event) {
   Index index = applied_;
   for (const std::uint64_t hash : event.hashes) state_hashes_.add(++index, state_lost_ ? 0 : hash);
   applied_ = event.through;
+  stalled_since_ = kNever;
 }
 
 void Node::on(DiskChanged event) {
@@ -283,7 +285,9 @@ std::vector<FollowerView> Node::followers() const {
                      .damaged = progress.repair().nonce != 0,
                      .burden = progress.burden,
                      .state_differs = progress.state_differs.value_or(false),
-                     .command_level = progress.command_level});
+                     .command_level = progress.command_level,
+                     .applied = progress.applied(),
+                     .stalled_for = progress.stalled_for()});
   }
   return views;
 }

@@ -38,6 +38,8 @@ inline constexpr const char* kStateLostText = "this server's state is corrupt an
 
 struct FollowerState {
   ServerId leader;
+  Index acknowledged{};     // by this server, according to the leader's heartbeats
+  std::uint64_t round = 0;  // of the last one
 };
 
 struct PreCandidateState {
@@ -93,6 +95,7 @@ class Node {
   [[nodiscard]] Burden burden() const;
   [[nodiscard]] std::uint32_t command_level() const { return options_.command_level; }
   [[nodiscard]] MonoTime leader_heard() const { return leader_heard_; }
+  [[nodiscard]] MonoTime stalled_since() const { return stalled_since_; }
   [[nodiscard]] const LogTail& log() const { return log_; }
   [[nodiscard]] const Configuration& configuration() const { return history_.latest().configuration; }
   [[nodiscard]] bool configuration_committed() const { return history_.latest().index <= commit_; }
@@ -170,6 +173,13 @@ class Node {
   [[nodiscard]] bool backlog_full() const;
   [[nodiscard]] bool well_formed(const Message& message, const AppendRequest& request) const;
   void take_entries(const std::vector<Entry>& entries);
+
+  // --- lost_entries.cc ---
+  void check_acknowledged(const Heartbeat& heartbeat);
+  void note_missing(Index index);
+  [[nodiscard]] Index verified() const;
+  void note_backlog();
+  void note_applied(Progress& progress, const HeartbeatResponse& response);
 
   // --- replication.cc ---
   Progress* find_follower(ServerId id);  // null: not leading, or not a member
@@ -269,6 +279,8 @@ class Node {
   std::variant<FollowerState, PreCandidateState, CandidateState, LeaderState> role_;
   MonoTime election_at_;   // not for leaders
   MonoTime leader_heard_;
+  Index leader_commit_;  // the highest commit index that a leader has sent
+  MonoTime stalled_since_ = kNever;
 
   struct ForwardedRead {
     RequestId request;

@@ -26,7 +26,10 @@ class Outbox {
   void truncate(Index from);
   void reset(LogBase base);
   void compact(LogBase base) { pending_.compact_through = std::move(base); }
-  void mark_damage() { pending_.mark_damage = true; }
+  void mark_damage() {
+    pending_.mark_damage = true;
+    damage_cleared_ = false;
+  }
   void clear_damage() { pending_.clear_damage = true; }
 
   // The next batch for the disk, if there is something to write and nothing outstanding.

@@ -35,6 +35,7 @@ void Progress::sent(Index last, std::uint64_t bytes, MonoTime now) {
 
 bool Progress::accepted(Index index) {
   const bool news = index > match_;
+  doubted_ = false;
   match_ = std::max(match_, index);
   next_ = std::max(next_, match_ + 1);
   if (auto* replicate = std::get_if<Replicate>(&state_)) {
@@ -50,6 +51,7 @@ bool Progress::accepted(Index index) {
 }
 
 bool Progress::rejected(Index refused, Index retry_after) {
+  if (doubted_ && refused == match_) match_ = commit_sent = Index{};
   if (refused <= match_) return false;
   if (probing() && refused + 1 != next_) return false;
   begin_probe(std::min(refused, retry_after + 1));

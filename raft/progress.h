@@ -58,7 +58,7 @@ struct Sending {
 
 class Progress {
  public:
-  Progress(Index next, MonoTime now) : next_(next), heard_(now) {}
+  Progress(Index next, MonoTime now) : next_(next), heard_(now), advanced_at_(now), doubted_at_(now) {}
 
   [[nodiscard]] Index match() const { return match_; }
   [[nodiscard]] Index next() const { return next_; }
@@ -95,7 +95,11 @@ class Progress {
 
   // Time, reads and lease.
   [[nodiscard]] MonoTime heard() const { return heard_; }
-  void hear(MonoTime now) { heard_ = now; }
+  // A silence of `gap` or more does not count as a stall.
+  void hear(MonoTime now, Duration gap) {
+    if (now - heard_ >= gap) advanced_at_ += now - heard_;
+    heard_ = now;
+  }
   [[nodiscard]] std::uint64_t round() const { return round_; }
   [[nodiscard]] MonoTime lease_from() const { return lease_from_; }  // when the round answered last was sent
   void answer_round(std::uint64_t round, MonoTime sent_at);
@@ -109,6 +113,14 @@ class Progress {
   // have been an earlier leader's repair, so `through` says nothing of what it holds; the next append asks.
   void note_whole(std::uint64_t round);
   std::uint64_t repair_round = 0;  // the last round sent when the damage was noted
+
+  // What the follower has applied, by its last heartbeat response; `commit` is the leader's.
+  void note_applied(Index applied, Index commit, MonoTime now);
+  [[nodiscard]] Index applied() const { return applied_; }
+  // How long it has responded without applying any of the committed entries that it lacks.
+  [[nodiscard]] Duration stalled_for() const { return heard_ - advanced_at_; }
+  // If it has not applied what it acknowledged for `patience`, probes whether it still holds that. A rejection then resets match.
+  void doubt_match(MonoTime now, Duration patience);
 
   // Loading of entries that are only on disk.
   bool loading = false;
@@ -130,6 +142,10 @@ class Progress {
   std::variant<Probe, Replicate> state_;
   std::optional<Sending> sending_;
   MonoTime heard_;
+  Index applied_;
+  MonoTime advanced_at_;
+  MonoTime doubted_at_;
+  bool doubted_ = false;
   MonoTime end_asked_at_{};  // when the end of its log was asked for, or the window began to fill
   std::uint64_t round_ = 0;
   MonoTime lease_from_ = MonoTime::min();

@@ -164,7 +164,7 @@ Progress* Node::admit_follower(ServerId id, std::uint64_t repair_nonce) {
   Progress& progress = *found;
   const bool was_sending = progress.sending() != nullptr;
   const SnapshotId snapshot = was_sending ? progress.sending()->id : SnapshotId{};
-  progress.hear(now_);
+  progress.hear(now_, options_.election_timeout);
   const std::uint64_t nonce_before = progress.repair().nonce;
   if (!progress.admit(repair_nonce, log_.last().index)) return nullptr;
   if (progress.repair().nonce != nonce_before) progress.repair_round = leading()->round;
@@ -199,6 +199,7 @@ void Node::handle(const Message& message, const HeartbeatResponse& response) {
   const bool known = round != leader.rounds.end() && round->number == response.round;
   progress->answer_round(response.round, known ? round->sent_at : MonoTime::min());
   note_state(*progress, response);
+  note_applied(*progress, response);
   if (!progress->answered_heartbeat(now_, options_.heartbeat_interval)) return;
   if (progress->next() <= log_.base().index) {
     begin_snapshot(*progress, log_.base().index);

@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "model/cluster/server_health.h"
+
 namespace mesh::agent::doctor {
 namespace {
 
@@ -154,7 +156,8 @@ Findings server_findings(const model::StatusResponse& status) {
   for (const model::ServerStatus& server : status.servers) {
     if (server.role != model::ServerRole::Voter && server.role != model::ServerRole::Leader) continue;
     ++voters;
-    if (!is_down(server)) ++voters_up;
+    if (!is_down(server) && !model::is_impaired(server) && server.lag <= limits.max_trailing_logs)
+      ++voters_up;
   }
   const std::string tolerance =
       fmt::format("failure tolerance is {}", std::max(voters_up - voters / 2 - 1, 0));
@@ -167,14 +170,14 @@ Findings server_findings(const model::StatusResponse& status) {
                             fmt::format("down: no contact with the leader for {}; {}",
                                         rounded(server.last_contact.value_or(Duration{})), tolerance),
                             start_or_remove(server.name, "meshd-server")));
-    else if (server.trouble == "older release")
+    else if (server.trouble == model::kTroubleOlderRelease)
       out.push_back(warning(place, "runs an older release, which keeps newer features disabled",
                             "upgrade meshd on " + server.name));
     else if (!server.trouble.empty() || server.lag > limits.max_trailing_logs)
       out.push_back(warning(place,
                             server.trouble.empty()
-                                ? fmt::format("{} log entries behind the leader", server.lag)
-                                : "unhealthy: " + server.trouble,
+                                ? fmt::format("{} log entries behind the leader; {}", server.lag, tolerance)
+                                : fmt::format("unhealthy: {}; {}", server.trouble, tolerance),
                             fmt::format("check the disk and the server log on {}", server.name)));
   }
   if (out.empty())

@@ -129,7 +129,8 @@ MESH_ENUM(ServerRole, std::uint8_t, MESH_SERVER_ROLE_VALUES)
   F(6, std::optional<Duration>, last_contact, "LastContact", "since the leader heard of it; absent: not known") \
   F(7, std::uint64_t, lag, "Lag", "entries of the leader's log that it is not known to have")     \
   F(8, std::string, trouble, "Trouble", "why it should not lead, or what of it is being mended; empty: nothing that the leader knows of") \
-  F(9, std::optional<Duration>, clock_ahead, "ClockAhead", "of the servers' agreed time; absent: close to it, or not known", kOmitEmpty)
+  F(9, std::optional<Duration>, clock_ahead, "ClockAhead", "of the servers' agreed time; absent: close to it, or not known", kOmitEmpty) \
+  F(10, std::optional<Duration>, stalled_for, "StalledFor", "how long it has failed to apply committed entries; absent: it keeps up", kOmitEmpty)
 struct ServerStatus {
   MESH_MESSAGE(ServerStatus, MESH_SERVER_STATUS_FIELDS)
 };

@@ -1,5 +1,6 @@
 #include "server/consensus/raft_host.h"
 
+#include <algorithm>
 #include <iterator>
 #include <utility>
 
@@ -134,7 +135,10 @@ void RaftHost::step(raft::Event event) {
   while (!events_.empty() && !failed_) {
     raft::Event next = std::move(events_.front());
     events_.pop_front();
+    const bool was_damaged = core_->damaged();
     raft::Actions actions = core_->step(parts_.loop.now(), std::move(next));
+    if (core_->damaged() && !was_damaged)
+      LOG_ERROR("this server has lost log entries that it had acknowledged, as when its data is reverted to an older copy; it will not vote until the leader has sent them again");
     watch_state();  // first: with a state that was just installed may come entries that follow it
     carry_out(std::move(actions));
     metrics_.show(*core_, proposals_sent_.size() + proposals_logged_.size());
@@ -382,6 +386,11 @@ void RaftHost::answer_reads(raft::ReadOutcome outcome) {
 Duration RaftHost::leader_contact() const {
   if (is_leader()) return Duration::zero();
   return parts_.loop.now() - core_->leader_heard();
+}
+
+Duration RaftHost::state_age() const {
+  const MonoTime now = parts_.loop.now();
+  return std::max(leader_contact(), now - std::min(now, core_->stalled_since()));
 }
 
 // --- end

@@ -143,6 +143,8 @@ class RaftHost {
   [[nodiscard]] bool far_behind() const;
   // For a follower: how long ago the leader was heard; zero at the leader.
   [[nodiscard]] Duration leader_contact() const;
+  // The same, or how long this server has been unable to apply committed entries, if that is longer.
+  [[nodiscard]] Duration state_age() const;
 
  private:
   struct QueuedProposal {

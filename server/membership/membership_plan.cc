@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/mutant.h"
+#include "model/cluster/server_health.h"
 
 namespace mesh::server {
 
@@ -14,6 +15,11 @@ const raft::FollowerView* follower(const MembershipView& view, raft::ServerId se
   const auto found = std::find_if(view.followers.begin(), view.followers.end(),
                                   [server](const raft::FollowerView& each) { return each.id == server; });
   return found == view.followers.end() ? nullptr : &*found;
+}
+
+bool keeps_up(const MembershipView& view, raft::ServerId server) {
+  const raft::FollowerView* seen = follower(view, server);
+  return is_live(view, server) && (seen == nullptr || (!seen->damaged && seen->stalled_for < model::kServerStalledAfter));
 }
 
 MembershipStep change(Change kind, raft::ServerId server) {
@@ -81,11 +87,11 @@ Status check_dispensable(const MembershipView& view, raft::ServerId server) {
   if (others == 0) return error(Code::Precondition, "server {} is the only voter", server.value());
   const auto live = static_cast<std::size_t>(
       std::count_if(view.configuration.voters.begin(), view.configuration.voters.end(),
-                    [&](raft::ServerId each) { return each != server && is_live(view, each); }));
+                    [&](raft::ServerId each) { return each != server && keeps_up(view, each); }));
   if (live > others / 2 || MESH_MUTANT(MemberQuorumNotAsked)) return {};
   if (view.now - view.led_since < MembershipPlan::kLiveWindow)
     return error(Code::Unavailable, "this server was just elected and has heard from only {} of the {} other voters; retry shortly", live, others);
-  return error(Code::Precondition, "removing server {} would lose quorum: only {} of the {} other voters are reachable; bring them back first",
+  return error(Code::Precondition, "removing server {} would lose quorum: only {} of the {} other voters are reachable and up to date; bring them back first",
                server.value(), live, others);
 }
 
@@ -104,7 +110,7 @@ void MembershipPlan::observe(const MembershipView& view) {
   for (const raft::ServerId learner : view.configuration.learners) {
     const raft::FollowerView* seen = follower(view, learner);
     if (seen == nullptr || seen->damaged || seen->state != raft::FollowerView::State::Replicate) continue;
-    if (view.last.value() > seen->match.value() + kCaughtUpLag || !is_live(view, learner)) continue;
+    if (view.last.value() > seen->match.value() + kCaughtUpLag || !keeps_up(view, learner)) continue;
     const auto known = caught_up_since_.find(learner);
     still.emplace(learner, known == caught_up_since_.end() ? view.now : known->second);
   }

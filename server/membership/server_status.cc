@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 
+#include "model/cluster/server_health.h"
 #include "model/names.h"
 #include "server/state/levels.h"
 
@@ -21,15 +22,18 @@ std::string text_of(raft::Burden burden) { return burden == raft::Burden::None ?
 
 // `level_wanted`: of the commands that the cluster could use.
 std::string trouble_of(const raft::FollowerView& seen, std::uint32_t level_wanted) {
-  if (seen.damaged) return "log damaged";
+  if (seen.damaged) return std::string(model::kTroubleLogDamaged);
+  if (seen.burden <= raft::Burden::SlowDisk && seen.stalled_for >= model::kServerStalledAfter) return std::string(model::kTroubleStalled);
   if (seen.burden == raft::Burden::None && seen.state_differs) return "state differs";
-  if (seen.burden == raft::Burden::None && seen.command_level < level_wanted) return "older release";
+  if (seen.burden == raft::Burden::None && seen.command_level < level_wanted) return std::string(model::kTroubleOlderRelease);
   return text_of(seen.burden);
 }
 
 void add_contact(model::ServerStatus& status, const raft::FollowerView& seen, const raft::Core& core, MonoTime now) {
   status.last_contact = std::max(now - seen.heard, Duration::zero());
-  status.lag = core.last().index.value() - std::min(seen.match.value(), core.last().index.value());
+  if (seen.stalled_for >= model::kServerStalledAfter) status.stalled_for = seen.stalled_for;
+  const raft::Index held = status.stalled_for ? std::min(seen.match, seen.applied) : seen.match;
+  status.lag = core.last().index.value() - std::min(held.value(), core.last().index.value());
 }
 
 }  // namespace
@@ -83,7 +87,7 @@ std::vector<model::ServerStatus> server_statuses(const State& state, const raft:
     add_contact(servers[seen.id], seen, core, now);
     servers[seen.id].trouble = trouble_of(seen, level_wanted);
   }
-  servers[core.self()].trouble = core.damaged() ? "log damaged" : text_of(core.burden());
+  servers[core.self()].trouble = core.damaged() ? std::string(model::kTroubleLogDamaged) : text_of(core.burden());
   std::vector<model::ServerStatus> out;
   for (auto& [id, status] : servers) {
     status.server_id = id.value();

@@ -1,6 +1,7 @@
 #include "server/problems/cluster_problems.h"
 
 #include "base/text/time_text.h"
+#include "model/cluster/server_health.h"
 #include "model/names.h"
 #include "net/tls/acme.h"
 #include "server/problems/problem_text.h"
@@ -21,6 +22,23 @@ model::Problem server_down_problem(const model::ServerStatus& server, WallTime n
           .rule = "server-down",
           .node = server.name,
           .since = std::chrono::floor<seconds>(now - server.last_contact.value_or(Duration{}))};
+}
+
+bool is_server_behind(const model::ServerStatus& server) {
+  return !server.name.empty() &&
+         (server.trouble == model::kTroubleStalled || server.trouble == model::kTroubleLogDamaged);
+}
+
+model::Problem server_behind_problem(const model::ServerStatus& server, WallTime now) {
+  return {.id = "cluster/server-behind/" + server.name,
+          .kind = "cluster",
+          .title = fmt::format("Server {} is behind the leader", server.name),
+          .cause =
+              "It lacks committed changes, so its host uses an outdated catalog and intentions. Its disk may "
+              "hang, or it is still receiving a snapshot or repairing its log.",
+          .rule = "server-behind",
+          .node = server.name,
+          .since = std::chrono::floor<seconds>(now - server.stalled_for.value_or(Duration{}))};
 }
 
 // A first order that is in progress is not a problem.
@@ -74,23 +92,27 @@ void add_cluster_problems(std::vector<model::Problem>& problems, std::span<const
     return server.role == model::ServerRole::Voter || server.role == model::ServerRole::Leader;
   };
   const auto voters = std::ranges::count_if(servers, votes);
-  const auto down =
-      std::ranges::count_if(servers, [&](auto& one) { return votes(one) && is_server_down(one); });
+  const auto down = std::ranges::count_if(
+      servers, [&](auto& one) { return votes(one) && (is_server_down(one) || model::is_impaired(one)); });
   const auto tolerance = std::max<std::ptrdiff_t>((voters - 1) / 2 - down, 0);
   for (const model::ServerStatus& server : servers) {
-    if (!is_server_down(server)) continue;
+    const bool is_down = is_server_down(server);
+    if (!is_down && !is_server_behind(server)) continue;
     auto problem = std::ranges::find_if(problems, [&server](const model::Problem& other) {
       if (other.rule == "zone" && !other.node.empty())
         return std::ranges::find(other.named_nodes, server.name) != other.named_nodes.end();
       return other.rule == "agent-down" && model::same_name(other.node, server.name);
     });
+    if (!is_down) problem = problems.insert(problems.end(), server_behind_problem(server, now));
     if (problem == problems.end()) problem = problems.insert(problem, server_down_problem(server, now));
     if (tolerance == 0) problem->severity = model::ProblemSeverity::Critical;
     problem->evidence.push_back(
         tolerance == 0 ? "The cluster has no failure tolerance left: losing another voter stops all writes."
                        : fmt::format("The cluster's failure tolerance is now {}.", tolerance));
     problem->actions.push_back(advice_action(
-        fmt::format("Run 'systemctl start meshd-server' on {}, or restore its network.", server.name)));
+        is_down
+            ? fmt::format("Run 'systemctl start meshd-server' on {}, or restore its network.", server.name)
+            : fmt::format("Check the disk and the server log on {}.", server.name)));
     problem->actions.push_back(command_action("Check the servers.", "cluster status"));
   }
   std::ranges::stable_sort(problems, std::greater(), &model::Problem::severity);

@@ -26,7 +26,7 @@ ReadService::ReadService(ServiceParts parts, std::function<void(const std::strin
                {[this] {
                   return std::max(parts_.host.core().applied().value(), parts_.state().catalog().index());
                 },
-                [this] { return parts_.host.leader_contact(); }, std::move(on_stream_end)},
+                [this] { return parts_.host.state_age(); }, std::move(on_stream_end)},
                parts_.metrics),
       kv_reads_(
           parts_.loop, [this]() -> const State& { return parts_.state(); },

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "model/cluster/server_health.h"
 #include "model/service/service_settings.h"
 
 namespace mesh::agent {
@@ -43,7 +44,7 @@ ServerHealth health_of(const model::ServerStatus& server, const model::StatusRes
   out.serf_status = heard_within(std::max(autopilot.last_contact_threshold, model::kDefaultAutopilot.last_contact_threshold)) ? "alive" : "failed";
   out.last_term = status.term;
   out.last_index = status.commit_index - std::min(server.lag, status.commit_index);
-  out.healthy = heard_within(autopilot.last_contact_threshold) && server.lag <= autopilot.max_trailing_logs;
+  out.healthy = heard_within(autopilot.last_contact_threshold) && server.lag <= autopilot.max_trailing_logs && !model::is_impaired(server);
   return out;
 }
 
