@@ -247,6 +247,11 @@ void Server::set_identity(std::shared_ptr<const net::TlsIdentity> identity, std:
   peering_->set_identity(tls_identity_, trust_);
 }
 
+void Server::on_member(const gossip::MemberEvent& event) {
+  health_->on_member(event);
+  transport_.set_gossip_address(event.member.id.to_string(), gossiped_rpc_address(event));
+}
+
 void Server::accept_peer(federation::InboundControl connection) { peering_->accept(std::move(connection)); }
 
 // --- end

@@ -100,7 +100,7 @@ class Server final : private RaftHostObserver, private StateObserver {
 
   // What this host's gossip tells: that it runs, and each event of a member.
   void gossip_started() { health_->gossip_started(); }
-  void on_member(const gossip::MemberEvent& event) { health_->on_member(event); }
+  void on_member(const gossip::MemberEvent& event);
   // fn hears which agents' watch streams end by themselves: a sign, sooner than any probe, that the agent is gone.
   void set_on_stream_end(UniqueFunction<void(const std::string& node_id)> fn) { on_stream_end_ = std::move(fn); }
 

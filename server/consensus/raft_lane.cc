@@ -67,7 +67,7 @@ RaftLaneSender::RaftLaneSender(Parts parts, Rng rng, RaftOpening opening, RaftLa
 
 RaftLaneSender::~RaftLaneSender() { close_stream(); }
 
-void RaftLaneSender::set_address(const net::Endpoint& address) { redial_.set_endpoints({address}); }
+void RaftLaneSender::set_addresses(std::vector<net::Endpoint> addresses) { redial_.set_endpoints(std::move(addresses)); }
 
 void RaftLaneSender::renew(std::string own_address) {
   opening_.address = std::move(own_address);

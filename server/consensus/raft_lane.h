@@ -14,6 +14,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/backoff.h"
 #include "base/rng.h"
@@ -51,7 +52,7 @@ class RaftLaneSender final : private net::RpcStreamObserver {
   RaftLaneSender(const RaftLaneSender&) = delete;
   RaftLaneSender& operator=(const RaftLaneSender&) = delete;
 
-  void set_address(const net::Endpoint& address);
+  void set_addresses(std::vector<net::Endpoint> addresses);  // tried in turn
   // Our own identity, or what we say of ourselves, has changed.
   void renew(std::string own_address);
   // The other server speaks to us: it can be reached again, whatever the last attempts came to.

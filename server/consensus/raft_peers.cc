@@ -1,5 +1,6 @@
 #include "server/consensus/raft_peers.h"
 
+#include "gossip/driver.h"
 #include "net/address.h"
 #include "server/fsm/state_machine.h"
 
@@ -43,6 +44,13 @@ std::vector<RaftPeer> raft_peers_in(std::span<const raft::Entry> log) {
     if (command.ok() && concerns_servers(command->kind)) (void)machine.apply(entry.index, entry.payload);
   }
   return raft_peers(machine.state());
+}
+
+net::Endpoint gossiped_rpc_address(const gossip::MemberEvent& event) {
+  const gossip::MemberView& member = event.member;
+  const bool gone = event.kind == gossip::MemberEventKind::Forgotten || member.state == gossip::MemberState::Left;
+  if (gone || member.attributes.role != gossip::MemberRole::Server || member.attributes.rpc_port == 0 || !member.address.valid()) return {};
+  return {gossip::from_peer(member.address).ip, member.attributes.rpc_port};
 }
 
 }  // namespace mesh::server

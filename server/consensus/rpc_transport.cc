@@ -15,12 +15,6 @@ struct RpcTransport::Peer {
   net::Endpoint address;   // the row's, or what an opening has said since
   std::unique_ptr<net::RpcDialer> dialer;
   std::array<std::unique_ptr<RaftLaneSender>, kRaftLanes> lanes;
-
-  void move_to(const net::Endpoint& where) {
-    if (address == where) return;
-    address = where;
-    for (auto& lane : lanes) lane->set_address(where);
-  }
 };
 
 RpcTransport::RpcTransport(Parts parts, Options options)
@@ -65,7 +59,7 @@ void RpcTransport::set_peers(const std::vector<RaftPeer>& peers) {
     Peer& made = put(peer);
     made.guest = false;
     made.row = peer;
-    if (peer.address != net::Endpoint()) made.move_to(peer.address);
+    if (peer.address != net::Endpoint()) move(made, peer.address);
   }
 }
 
@@ -86,8 +80,32 @@ RpcTransport::Peer& RpcTransport::put(const RaftPeer& peer) {
         std::make_unique<RaftLaneSender>(RaftLaneSender::Parts{parts_.loop, *slot->dialer, metrics_, parts_.generation, parts_.on_removed}, rng_.fork(),
                                          opening_to(peer.server_id, lane), RaftLaneOptions::of(lane));
   }
-  slot->move_to(peer.address);
+  move(*slot, peer.address);
   return *slot;
+}
+
+void RpcTransport::move(Peer& peer, const net::Endpoint& address) {
+  peer.address = address;
+  for (auto& lane : peer.lanes) lane->set_addresses(endpoints_of(peer.row.server_id));
+}
+
+void RpcTransport::set_gossip_address(const std::string& node_id, const net::Endpoint& address) {
+  const auto known = std::find_if(peers_.begin(), peers_.end(), [&](const auto& each) { return each.second->row.node_id == node_id; });
+  gossip_addresses_.erase(node_id);
+  const bool fits = known != peers_.end() || gossip_addresses_.size() < kGossipAddressesMax;
+  if (address != net::Endpoint() && fits) gossip_addresses_.emplace(node_id, address);
+  if (known != peers_.end()) move(*known->second, known->second->address);
+}
+
+std::vector<net::Endpoint> RpcTransport::endpoints_of(raft::ServerId server) const {
+  std::vector<net::Endpoint> out;
+  const auto found = peers_.find(server);
+  if (found == peers_.end()) return out;
+  const Peer& peer = *found->second;
+  if (peer.address != net::Endpoint()) out.push_back(peer.address);
+  const auto gossiped = gossip_addresses_.find(peer.row.node_id);
+  if (gossiped != gossip_addresses_.end() && gossiped->second != peer.address) out.push_back(gossiped->second);
+  return out;
 }
 
 void RpcTransport::forget(raft::ServerId server) {
@@ -122,7 +140,9 @@ Status RpcTransport::admit(const RaftOpening& opening, const net::RpcPeer& node)
     if (known->second->row.node_id != node_id) {
       return error(Code::Denied, "server {} is node {}, not {}", opening.from.value(), known->second->row.node_id, node_id);
     }
-    known->second->move_to(address);
+    const auto gossiped = gossip_addresses_.find(node_id);
+    if (gossiped != gossip_addresses_.end() && gossiped->second != net::Endpoint(address)) gossip_addresses_.erase(gossiped);  // it is outdated
+    move(*known->second, address);
     known->second->lanes[index_of(opening.lane)]->peer_heard();
     return {};
   }

@@ -5,6 +5,7 @@
 //
 // Where a server is comes from the table of servers (set_peers), and, fresher than that, from the opening of a stream that
 // this server's node has proven to be its own: a server with an old state, or none, answers to where it was spoken to.
+// If gossip has another address for its node, both are dialled: servers that move together hear of each other in no other way.
 //
 // A server that the table does not know is a guest for as long as a stream of its stands.
 //
@@ -37,6 +38,7 @@ struct RaftPeer {
 class RpcTransport final : public RaftTransport, private RaftInbound::Observer {
  public:
   static constexpr std::size_t kGuestsMax = 16;
+  static constexpr std::size_t kGossipAddressesMax = 64;  // beyond this, only those of known peers are stored
 
   struct Options {
     std::string cluster_id;
@@ -68,6 +70,8 @@ class RpcTransport final : public RaftTransport, private RaftInbound::Observer {
   void set_peers(const std::vector<RaftPeer>& peers);
   // Servers that are said to be there, as guests: the table is not here yet.
   void expect(const std::vector<RaftPeer>& peers);
+  // The RPC address that gossip has for a server's node; default: none. Only a hint, because the handshake verifies the node.
+  void set_gossip_address(const std::string& node_id, const net::Endpoint& address);
   // Where others reach us from now on.
   void set_address(std::string address);
   // Our certificate or the roots have changed: connections are made anew, one by one.
@@ -80,6 +84,8 @@ class RpcTransport final : public RaftTransport, private RaftInbound::Observer {
 
   // Where a server is; empty if unknown. Ours, too.
   [[nodiscard]] std::string address_of(raft::ServerId server) const;
+  // Every address at which another server may be.
+  [[nodiscard]] std::vector<net::Endpoint> endpoints_of(raft::ServerId server) const;
   // For calls to another server, on the connection that bulk uses; null: unknown server. Until the next set_peers().
   [[nodiscard]] net::RpcChannel* channel_to(raft::ServerId server);
   [[nodiscard]] const RaftLaneSender* lane_to(raft::ServerId server, RaftLane lane) const;  // null: unknown server
@@ -90,6 +96,7 @@ class RpcTransport final : public RaftTransport, private RaftInbound::Observer {
   struct Peer;
 
   Peer& put(const RaftPeer& peer);
+  void move(Peer& peer, const net::Endpoint& address);
   void forget(raft::ServerId server);  // REQUIRES that it is known
   Status admit(const RaftOpening& opening, const net::RpcPeer& node) override;
   void receive(raft::Message message) override { parts_.receive(std::move(message)); }
@@ -101,6 +108,7 @@ class RpcTransport final : public RaftTransport, private RaftInbound::Observer {
   Rng rng_;
   RaftMetrics metrics_;
   std::map<raft::ServerId, std::unique_ptr<Peer>> peers_;
+  std::map<std::string, net::Endpoint> gossip_addresses_;  // by node ID
   RaftInbound inbound_;
 };
 

@@ -82,15 +82,15 @@ void ExpiredServers::on_timer() {
 
 void ExpiredServers::ask(const model::Server& witness, const WitnessMessage& request) {
   const raft::ServerId id(witness.server_id);
-  const Result<net::Endpoint> address = net::Endpoint::parse(parts_.transport.address_of(id));
-  if (!address.ok()) return;
+  const std::vector<net::Endpoint> addresses = parts_.transport.endpoints_of(id);
+  if (addresses.empty()) return;
   Link& link = links_[id];
   if (link.channel == nullptr) {
     link.dialer = make_dialer_(witness.node_id.text());
     link.channel = std::make_unique<net::RpcRedialChannel>(parts_.loop, *link.dialer, rng_.fork(),
                                                            net::RpcRedialOptions{.pause_max = seconds(1)});
   }
-  link.channel->set_endpoints({*address});
+  link.channel->set_endpoints(addresses);
   if (std::exchange(link.pending, true)) return;
   const auto on_reply = [this, id](const Result<Bytes>& reply) {
     links_[id].pending = false;

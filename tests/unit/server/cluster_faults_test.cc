@@ -3,6 +3,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "gossip/driver.h"
 #include "server/bootstrap/server_folder.h"
 #include "storage/rocks_tables.h"
 #include "tests/test.h"
@@ -127,6 +128,28 @@ TEST_CASE("with the tables of all servers gone each finds the others and makes i
   REQUIRE(rig.agree());
   EXPECT_EQ(rig.server(2).state().hash(), hash);
   EXPECT_EQ(rig.value_at(rig.follower(), "k7"), "v");
+}
+
+TEST_CASE("servers that all move at once find each other by gossip, and keep three voters") {
+  ClusterRig rig;
+  rig.grow();
+  for (const auto& [id, member] : rig.members)
+    rig.propose(model::make_command(model::ServerUpdateCommand{id, model::NodeId(rig.nodes[id]), member->address().to_string()}));
+  REQUIRE(rig.agree());
+  for (const std::uint64_t id : {1u, 2u, 3u}) rig.stop(id);
+  for (const std::uint64_t id : {1u, 2u, 3u}) rig.start(id);
+  for (const auto& [id, member] : rig.members) {
+    gossip::MemberEvent event;
+    event.member.id = Uuid::parse(rig.nodes[id]).value();
+    event.member.address = gossip::to_peer({net::IpAddress::loopback(), 8301});
+    event.member.attributes.role = gossip::MemberRole::Server;
+    event.member.attributes.rpc_port = member->address().address().port;
+    for (const auto& [other, listener] : rig.members)
+      if (other != id) listener->server->on_member(event);
+  }
+  REQUIRE(rig.put(rig.leader(), "moved", "v").ok());
+  REQUIRE(rig.agree());
+  EXPECT_EQ(rig.server(rig.leader()).host().core().configuration().voters.size(), 3u);
 }
 
 // Sound checksums, wrong content: only the comparison with the others can tell.

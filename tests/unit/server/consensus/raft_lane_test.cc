@@ -47,7 +47,7 @@ TEST_CASE("heartbeats arrive while the connection for entries is full, whose que
     opening.address = "127.0.0.1:1";
     opening.lane = lane;
     auto made = std::make_unique<RaftLaneSender>(RaftLaneSender::Parts{.loop = loop, .dialer = dialer, .metrics = metrics}, Rng(1), opening, RaftLaneOptions::of(lane));
-    made->set_address(peer.ends.sockets->local());
+    made->set_addresses({peer.ends.sockets->local()});
     return made;
   };
   const auto urgent = lane_of(RaftLane::Urgent);
