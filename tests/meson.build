@@ -71,6 +71,7 @@ e2e_tests = {
   # It asserts that callers fail over within 250 ms.
   'failover_clients': {'needs': needs_bpf + ['[http]', '[programs]'], 'alone': true, 'full': true},
   'clone': {'full': true},
+  'combinations': {'needs': needs_bpf + ['[http]'], 'full': true, 'timeout': 400},
   'cluster': {},
   'cluster_flood': {'script': 'cluster', 'args': [build_root, 'flood'], 'alone': true, 'full': true},
   # Its thousand simultaneous handshakes must finish within the product's own timeout.
