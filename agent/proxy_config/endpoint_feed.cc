@@ -68,6 +68,8 @@ std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const m
   for (const model::Check* check : view.checks)
     if (check->is_maintenance())
       (check->service_id.empty() ? endpoint.host_drained : endpoint.drained) = true;
+  endpoint.checked = std::ranges::any_of(
+      view.checks, [](const model::Check* check) { return check->check_id != model::kSerfHealth; });
   endpoint.local = local;
   endpoint.timeouts = view.instance->timeouts;
   endpoint.zone = model::zone_of(*view.node);
@@ -144,15 +146,16 @@ std::vector<proxy::DirectAddress> direct_addresses(const std::vector<model::Inst
   for (const model::InstanceView* view : views) {
     const auto endpoint = endpoint_of(*view, own, imported);
     if (!endpoint) continue;
+    const bool pinned = all || model::has_dialed_directly(*view->instance);
     // An instance on the host that has the address precedes those that forward to it.
     const auto add = [&](const std::string& address, std::uint16_t port, const std::string& name, bool held) {
       const int preference = (held ? 4 : 0) + (endpoint->usable() ? 2 : 0) + (endpoint->local ? 1 : 0);
       if (const auto ip = net::IpAddress::parse(address); ip.ok())
-        addresses.push_back({{*ip, port}, proxy::hash_of(*endpoint), name, preference});
+        addresses.push_back({{*ip, port}, proxy::hash_of(*endpoint), name, preference, pinned || !udp});
     };
     for (const model::InstanceAddress& at : model::secondary_addresses(*view->instance))
       if (!udp) add(at.address, at.port, at.port_name, true);
-    if (!all && !model::has_dialed_directly(*view->instance)) continue;
+    if (!pinned && !udp) continue;
     const std::string& address = model::reachable_address(*view->node, *view->instance);
     if (udp) {
       for (const model::UdpPort& port : model::udp_ports_of(*view->instance))

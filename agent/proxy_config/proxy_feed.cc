@@ -97,6 +97,17 @@ proxy::ClientIpSetting client_ip_setting(const LocalService& service, const mode
           .at_any_address = !service.in_namespace && row.address.empty() && service.instance.address.empty()};
 }
 
+void mark_unproven(const LocalState& local, proxy::LocalInstances& instances) {
+  bool all = false;
+  for (const auto& [id, check] : local.checks()) {
+    if (check.has_passed || check.row.is_maintenance()) continue;
+    all = all || check.row.service_id.empty();
+    if (const auto found = instances.find(check.row.service_id); found != instances.end()) found->second.unproven = true;
+  }
+  if (!all) return;
+  for (auto& [id, instance] : instances) instance.unproven = true;
+}
+
 LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& input, const FileClaims& claimed) {
   const model::ServiceInstance row = service.dialled();
   LocalInstance instance{.id = row.id, .service = model::fold_name(row.name), .dial = {}, .main_port = {}, .timeouts = row.timeouts, .proxy_protocol = row.proxy_protocol};
@@ -107,6 +118,7 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   }
   const model::ConfigEntry* defaults = input.catalog.config_entry(model::ConfigKind::ServiceDefaults, row.name);
   instance.has_request_limits = defaults != nullptr && defaults->rate_limits != model::RateLimits{};
+  instance.single_use_connections = defaults != nullptr && defaults->single_use_connections;
   instance.has_authorizer = defaults != nullptr && ext_authz_of(*defaults) != nullptr;
   instance.requires_http = defaults != nullptr && restricts_requests(*defaults);
   instance.has_filters = instance.requires_http || (defaults != nullptr && defaults->openapi);
@@ -470,6 +482,7 @@ void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& ne
         declare(service, one.gateway, bind_of(gateway, one, port, input), service.settings != nullptr);
     }
   }
+  mark_unproven(input.local, instances);
   assign(next.instances, std::move(instances));
   auto settled = settle_listeners(std::move(binds), input.listening != nullptr ? input.listening->all : std::vector<net::Endpoint>());
   if (input.dev != nullptr) input.dev->confine(settled);

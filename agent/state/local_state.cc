@@ -309,6 +309,7 @@ Result<bool> LocalState::report_check(std::string_view check_id, model::CheckSta
   if (found->row.status == status && found->row.output == kept) return false;
   LocalCheck changed = *found;
   changed.row.status = status;
+  changed.has_passed = changed.has_passed || status != model::CheckStatus::Critical;
   changed.row.output = std::string(kept);
   const std::string id = changed.row.check_id;
   checks_.set(id, std::move(changed));
@@ -328,7 +329,8 @@ void LocalState::note_report(std::string_view check_id, WallTime at) {
 Status LocalState::put_check(model::CheckDefinition definition, Source source) {
   const model::ServiceInstance* service = definition.service_id.empty() ? nullptr : find_instance(definition.service_id);
   model::Check row = row_of(definition, node_, service == nullptr ? std::string_view() : service->name);
-  if (const LocalCheck* before = checks_.find(definition.check_id)) {
+  const LocalCheck* before = checks_.find(definition.check_id);
+  if (before != nullptr) {
     if (!model::same_name(before->row.service_id, row.service_id))
       return error(Code::Conflict, "check '{}' already belongs to service '{}'; use a different CheckID",
                    definition.check_id, before->row.service_id);
@@ -337,7 +339,8 @@ Status LocalState::put_check(model::CheckDefinition definition, Source source) {
   }
   const std::string id = definition.check_id;
   MESH_TRY_STATUS(check_size("check", id, row));
-  checks_.set(id, LocalCheck{std::move(definition), std::move(row), source});
+  const bool has_passed = row.status != model::CheckStatus::Critical || (before != nullptr && before->has_passed);
+  checks_.set(id, LocalCheck{std::move(definition), std::move(row), source, std::nullopt, has_passed});
   return {};
 }
 

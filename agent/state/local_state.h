@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -132,6 +133,7 @@ struct LocalCheck {
   model::Check row;  // indexes 0
   Source source = Source::Api;
   std::optional<WallTime> reported_at{};  // of a TTL check, by this host's clock
+  bool has_passed = false;  // it has been passing or warning in this process, if only by a restored status
 };
 
 // Of the check by which an instance or, with an empty id, the node is out of service; as Consul's clients look for it.
@@ -181,6 +183,11 @@ class LocalState {
   // They tighten the exposure of present and future services. Never null; a change replaces the pointer.
   void set_protections(ProtectionsPtr protections);
   [[nodiscard]] const ProtectionsPtr& protections() const { return protections_; }
+  // The addresses that the files give to services with a protection. It applies only at the local ones.
+  [[nodiscard]] std::set<std::string> protected_addresses() const;
+  void set_local_addresses(LocalAddressesPtr addresses);  // never null; a change replaces the pointer
+  [[nodiscard]] const LocalAddressesPtr& local_addresses() const { return local_addresses_; }
+  [[nodiscard]] bool has_resolved(const std::string& name) const { return host_names_.contains(name); }
   // Of the services that track addresses, once the agent has looked. Never null; a change replaces the pointer.
   [[nodiscard]] const std::shared_ptr<const AddressesByInstance>& found_addresses() const { return found_addresses_; }
   // The IP address of this host that a host name stands for, else empty. Until the name is resolved, as after a
@@ -236,7 +243,9 @@ class LocalState {
   [[nodiscard]] std::optional<model::ServiceDefinition> settings_for(const model::ServiceDefinition& registration, const AddServiceOptions& options) const;
   Status reapply_settings(const LocalService& service, WallTime now);
   void protect(LocalService& service) const;
+  void protect_all();
   void protect_reservations();
+  [[nodiscard]] std::string file_address(const LocalService& service) const;
   Status put_definition(const model::ServiceDefinition& definition, const AddServiceOptions& options);
   Status put_check(model::CheckDefinition definition, Source source);
   Status put_service(model::ServiceInstance instance, const std::vector<model::CheckDefinition>& checks,
@@ -257,6 +266,7 @@ class LocalState {
   HostNames host_names_;
   std::shared_ptr<const AddressesByInstance> found_addresses_ = std::make_shared<const AddressesByInstance>();
   ProtectionsPtr protections_ = std::make_shared<const Protections>();
+  LocalAddressesPtr local_addresses_ = std::make_shared<const LocalAddresses>();
   std::uint64_t revision_ = 0;
 };
 

@@ -74,6 +74,7 @@ class Attempts {
   [[nodiscard]] const MeshEndpoint& endpoint() const { return *chosen_.endpoint; }
   [[nodiscard]] Candidates& candidates() const { return *candidates_; }
   [[nodiscard]] Candidate& chosen() { return chosen_; }
+  [[nodiscard]] bool relies_on_checks() const { return endpoint().checked && !endpoint().by_panic && !pinned_; }
 
   [[nodiscard]] bool has_chosen() const { return chosen_.endpoint != nullptr; }
   // Its target is not the first one.

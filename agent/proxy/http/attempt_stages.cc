@@ -1,6 +1,7 @@
 // The stages that run for each attempt: choose an instance, authorize the request and forward it.
 #include <algorithm>
 
+#include "agent/proxy/balancing/unproven.h"
 #include "agent/proxy/http/client_address.h"
 #include "agent/proxy/http/continue_stream.h"
 #include "agent/proxy/http/exposed_paths.h"
@@ -24,6 +25,8 @@ namespace {
 constexpr std::string_view kInstanceHeader = "x-meshd-instance";
 constexpr std::string_view kPortHeader = "x-meshd-port";
 constexpr std::string_view kSourceHeader = "x-meshd-source";
+// A value of kPriorityHeader, because every release removes that header and ignores an unknown value.
+constexpr std::string_view kReliesOnChecksMark = "checked";
 
 constexpr std::string_view kNotPassedOn[] = {kInstanceHeader,    kPortHeader,    kSourceHeader,
                                              kReasonHeader,      kRetriesHeader, kPriorityHeader,
@@ -170,8 +173,23 @@ net::HttpClientPool& application_pool(StageContext& context, std::string_view po
   return context.attempt.reserve_slot || few ? own : pools.shared(instance, port, greeting);
 }
 
+bool source_relies_on_checks(const StageContext& context) {
+  if (context.instances.has_chosen()) return context.instances.relies_on_checks();
+  return context.from.is_agent() && context.request.head.headers.get(kPriorityHeader) == kReliesOnChecksMark;
+}
+
+// Counts a request's own connection to the application against the caller's budget. False if that is used up.
+bool count_own_connection(StageContext& context, const LocalInstance& instance) {
+  if (!context.from.is_agent() && context.call.has_own_connection())
+    return true;  // counted with the client's
+  context.attempt.reserve_slot =
+      context.worker.admission().try_enter({context.from.share_holder(), instance.service});
+  return static_cast<bool>(context.attempt.reserve_slot);
+}
+
 Step forward_to_application(StageContext& context) {
   const LocalInstance& instance = *context.instance;
+  if (instance.unproven && source_relies_on_checks(context)) return context.respond(unproven_instance());
   context.worker.note_call(
       {model::CallKind::Request, instance.id, context.from.source.text(), context.from.node_id});
   assign_recycled(context.attempt.endpoint, context.attempt.instance);
@@ -182,18 +200,25 @@ Step forward_to_application(StageContext& context) {
   const Bytes greeting = proxy_protocol_header(context);
   const std::string_view port = context.port.empty() ? std::string_view(instance.main_port) : context.port;
   HttpPools& pools = context.worker.http();
-  const bool logs_in = carries_connection_login(head.headers);
+  // An HTTP/1.1 pool closes single-use connections itself, but an HTTP/2 pool would multiplex.
+  const bool isolated =
+      instance.single_use_connections && protocol_of(instance, port) != model::Protocol::Http;
+  if (isolated && !count_own_connection(context, instance))
+    return context.respond(
+        {ReasonCode::Overloaded, "the caller has too many connections to the application", {}});
+  const bool dedicates = isolated || carries_connection_login(head.headers);
   BoundLogin* login = context.connection.login();
-  if (login == nullptr && logs_in) {
+  if (login == nullptr && dedicates) {
     if (!stages.single_use_login) stages.single_use_login = std::make_unique<BoundLogin>(false, [] {});
     login = stages.single_use_login.get();
   }
   const bool needs_continue = !context.call.ends() && head.headers.has_token("expect", "100-continue") &&
                               protocol_of(instance, port) != model::Protocol::Http;
   const auto* dedicated =
-      login == nullptr ? nullptr
-                       : login->application(pools, instance, port, greeting,
-                                            instance.client_ip ? client_ip_of(context) : ClientIp{}, logs_in);
+      login == nullptr
+          ? nullptr
+          : login->application(pools, instance, port, greeting,
+                               instance.client_ip ? client_ip_of(context) : ClientIp{}, dedicates);
   const Step step =
       dedicated != nullptr ? open_dedicated(context, *login, *dedicated, std::move(head))
       : instance.client_ip
@@ -225,6 +250,7 @@ Step forward_to_agent(StageContext& context) {
   head.headers.add(kInstanceHeader, endpoint.instance_id);
   if (!context.instances.port().empty()) head.headers.add(kPortHeader, context.instances.port());
   if (destination_should_wait(context)) head.headers.add(kRetriesHeader, "0");
+  if (context.instances.relies_on_checks()) head.headers.add(kPriorityHeader, kReliesOnChecksMark);
   if (!from.address.is_unix()) head.headers.add(kSourceHeader, context.connection.client_text());
   if (const HttpTrace* trace = context.call.trace()) trace->tell(SpanKind::Client, head.headers);
   const auto version =
@@ -257,14 +283,10 @@ ReportedCall reported_call(const StageContext& context) {
 Step open_for_client(StageContext& context, const LocalInstance& instance, std::string_view port,
                      const Bytes& greeting, const ClientIp& client, net::HttpRequest&& head) {
   net::HttpClientPool& pool = context.worker.http().for_client(instance, port, greeting, client);
-  const bool counted = !context.from.is_agent() && context.call.has_own_connection();
-  if (!counted && (protocol_of(instance, port) == model::Protocol::Http || !pool.ready())) {
-    context.attempt.reserve_slot =
-        context.worker.admission().try_enter({context.from.share_holder(), instance.service});
-    if (!context.attempt.reserve_slot && !pool.ready())
-      return context.respond(
-          {ReasonCode::Overloaded, "the caller has too many connections to the application", {}});
-  }
+  const bool occupies = protocol_of(instance, port) == model::Protocol::Http || !pool.ready();
+  if (occupies && !count_own_connection(context, instance) && !pool.ready())
+    return context.respond(
+        {ReasonCode::Overloaded, "the caller has too many connections to the application", {}});
   return open_upstream(context, pool, std::move(head));
 }
 

@@ -1,6 +1,7 @@
 #include "agent/proxy/listeners/inbound.h"
 
 #include "agent/proxy/auth/client_ip.h"
+#include "agent/proxy/balancing/unproven.h"
 #include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/listeners/negotiated.h"
 #include "agent/proxy/transport/caller_header.h"
@@ -244,6 +245,7 @@ void InboundConnection::call(const Preface& preface) {
   if (!decision.allowed) return refuse({decision.reason, "denied by the destination's policy", decision.rule});
   if (!preface.udp_instance.empty()) return serve_udp(instance, preface.port, client.value_or(ClientIp{}));
   if (port.address == nullptr) return refuse(port.failure());
+  if (instance->unproven && preface.relies_on_checks) return refuse(unproven_instance());
   if (auto full = take_inbound_slot(*instance)) return refuse(std::move(*full));
   timeouts_ = instance->timeouts;
   if (instance->proxy_protocol != model::ProxyProtocol::None)

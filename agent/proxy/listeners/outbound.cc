@@ -7,6 +7,7 @@
 #include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/balancing/sticky.h"
 #include "agent/proxy/limits/ingress_client.h"
+#include "agent/proxy/balancing/unproven.h"
 #include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/listeners/frontend_wait.h"
 #include "agent/proxy/listeners/negotiated.h"
@@ -474,6 +475,7 @@ void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
   if (port.address == nullptr) return attempt_failed(port.failure());
   const model::Decision decision = decide(instance->id, instance);
   if (!decision.allowed) return refuse({decision.reason, "denied by this host's policy", decision.rule});
+  if (instance->unproven && tries_->attempts.relies_on_checks()) return attempt_failed(unproven_instance());
   if (auto full = take_inbound_slot(*instance)) return attempt_failed(std::move(*full));
   ClientIp client;
   if (instance->client_ip)
@@ -509,6 +511,7 @@ void OutboundConnection::try_remote(const MeshEndpoint& endpoint, bool native) {
   if (target.identity == nullptr || target.trust == nullptr)
     return refuse({ReasonCode::NoIdentity, fmt::format("{} has no certificate yet", source_), {}});
   Preface preface{.instance = endpoint.instance_id, .port = destination_port(), .waits = tries_->waits};
+  preface.relies_on_checks = tries_->attempts.relies_on_checks();
   if (!client_->remote().is_unix()) preface.source_address = client_->remote().to_string();
   tries_->dial = std::make_unique<RemoteDial>(worker_, source_, std::move(target), std::move(preface), *this);
   if (tries_->waits && !tries_->recheck) tries_->recheck.emplace(worker_.loop(), [this] { recheck_alternatives(); });

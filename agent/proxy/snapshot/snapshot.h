@@ -89,16 +89,18 @@ struct MeshEndpoint {
   bool http = false;  // this instance declares an HTTP protocol for the port
   bool drained = false;       // it is in maintenance mode
   bool host_drained = false;  // its host is
+  bool checked = false;       // it or its host has a health check, apart from gossip's
 
   [[nodiscard]] bool usable() const { return healthy && weight != 0; }
   friend bool operator==(const MeshEndpoint&, const MeshEndpoint&) = default;
 };
-// A registered address of an instance with DialedDirectly, or a secondary address.
+// A registered address of an instance with DialedDirectly, a secondary address, or any UDP address.
 struct DirectAddress {
   net::Address registered;
   model::InstanceHash instance = model::kAnyInstance;
   std::string port;    // its name
   int preference = 0;  // among instances with the same address, the highest is used
+  bool pinned = true;  // false: other instances take its place while it is not usable
 };
 // In place of a port's name: a port that is not declared, and is sent by number (listeners/negotiated.h).
 inline constexpr std::string_view kAnyPort = "*";
@@ -216,6 +218,8 @@ struct LocalInstance {
   bool in_namespace = false;   // with ranges: every listener at ranges_ip is its own
   std::map<std::string, net::Address, std::less<>> udp{};  // as `dial`, by model::udp_port_name()
   RangeOwners yields_to{};  // their listeners are never its application
+  bool single_use_connections = false;  // no two HTTP requests share a connection to it
+  bool unproven = false;    // one of its checks, or of the node's, has yet to pass; see balancing/unproven.h
 
   friend bool operator==(const LocalInstance&, const LocalInstance&) = default;
 };

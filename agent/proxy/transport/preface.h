@@ -38,7 +38,8 @@ inline constexpr std::size_t kStatusRuleBytesMax = 128;
   F(5, std::string, probe_instance, "ProbeInstance", "replaces Instance in a probe", kOmitEmpty)                \
   F(6, bool, waits, "Waits", "the source has no other instance to try", kOmitEmpty) \
   F(7, std::string, udp_instance, "UDPInstance", "replaces Instance in a UDP tunnel", kOmitEmpty) \
-  F(8, bool, watch, "Watch", "the probe asks only whether the port refuses connections, and for how long", kOmitEmpty)
+  F(8, bool, watch, "Watch", "the probe asks only whether the port refuses connections, and for how long", kOmitEmpty) \
+  F(9, bool, relies_on_checks, "ReliesOnChecks", "the source chose the instance because its checks pass", kOmitEmpty)
 struct Preface {
   MESH_MESSAGE(Preface, MESH_PREFACE_FIELDS)
 };

@@ -1,5 +1,6 @@
 #include "agent/proxy/balancing/selector.h"
 
+#include "agent/proxy/balancing/instance_route.h"
 #include "tests/test.h"
 
 namespace mesh::proxy {
@@ -16,7 +17,7 @@ struct SelectorHost {
     for (int n = 0; n < instances; ++n) {
       MeshEndpoint& endpoint = endpoints->ports[port_name].emplace_back();
       endpoint.instance_id = name + std::to_string(n);
-      endpoint.healthy = true;
+      endpoint.healthy = endpoint.checked = true;
     }
     table->set(name, endpoints);
   }
@@ -51,6 +52,19 @@ TEST_CASE("selection limits attempts per target and fails over only from an unre
   EXPECT_EQ(host.exhaust(false), "db:sql db:sql standby: ");
   host.add("db", "sql", 1);
   EXPECT_EQ(host.exhaust(true), "db:sql ");
+}
+
+TEST_CASE("a call to one instance does not rely on its checks") {
+  SelectorHost host;
+  host.add("db", "sql", 1);
+  Asked asked{host.service, host.port};
+  Attempts balanced;
+  REQUIRE(balanced.next(host.selector, asked, host.now));
+  EXPECT(balanced.relies_on_checks());
+  asked.pinned = hash_of(balanced.endpoint());
+  Attempts pinned;
+  REQUIRE(pinned.next(host.selector, asked, host.now));
+  EXPECT_FALSE(pinned.relies_on_checks());
 }
 
 TEST_CASE("a call returns to a silent instance once the others have failed") {
