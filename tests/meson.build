@@ -120,7 +120,9 @@ e2e_tests = {
   'client_address': {'needs': needs_bpf + ['[http]']},
   'client_ip': {'needs': needs_bpf + ['[programs]']},
   'udp': {'needs': needs_bpf},
+  'udp_capture': {'needs': needs_bpf},
   'senders': {'needs': needs_bpf},
+  'server_hosts': {'full': true},
   'port_ranges': {'needs': needs_bpf + ['[programs]'], 'full': true},
   'port_ranges_nftables': {'script': 'port_ranges', 'args': [build_root, 'nftables'], 'needs': needs_bpf + ['[programs]'], 'full': true},
   'client_isolation': {'alone': true, 'full': true, 'timeout': 600},
@@ -250,9 +252,10 @@ endforeach
 test('upgrade_fixtures', requires, args: [needs_bpf, '--', files('upgrade/fixtures_test.py'), build_root],
   depends: e2e_programs, suite: 'e2e', timeout: 300)
 
-# This seed denies a call on a host with a full disk, cuts that host off from the servers and crashes it twice.
-test('e2e_operations', requires, args: [needs_bpf, '--', files('operations/fuzz.py'), build_root, '--seed', '30798', '--actions', '18',
-  '--small', '--quick', '--minimize-minutes', '0', '--trace'], depends: e2e_programs, suite: 'e2e', timeout: 300)
+replay = [needs_bpf, '--', files('operations/fuzz.py'), build_root, '--quick', '--minimize-minutes', '0', '--trace', '--replay']
+test('e2e_operations', requires, args: [replay, files('operations/lists/full_disk')], depends: e2e_programs, suite: 'e2e', timeout: 300)
+test('e2e_operations_hosts', requires, args: [replay, files('operations/lists/hosts')], depends: e2e_programs, suite: ['e2e', 'full'],
+  timeout: 600)
 test('e2e_operations_teams', requires, args: [needs_bpf, '--', files('operations/fuzz.py'), build_root, '--teams', '--actions', '25',
   '--minimize-minutes', '0', '--trace'], depends: e2e_programs, suite: 'e2e', timeout: 300)
 test('operations_model', find_program('operations/model_test.py'))

@@ -1,21 +1,17 @@
-"""The checks of stored state and of recovery. Aborts are detected in world.py, and denies in traffic.py."""
+"""The checks of state, calls and reports. Aborts are detected in world.py, and denies in traffic.py."""
 
 import base64
-import contextlib
 import datetime
 import re
 import time
 
 import traffic
-from deadlines import scaled
 from model import Finding, Outcome, verdicts
-from world import SERVICES, Unavailable
+from world import SERVICES, STORE
 
-SERVICE_SECONDS = 0.1  # of extra patience for each service that needs a certificate
 TIME_ERROR_MAX = 900  # seconds by which a lifetime may be off
 WARNING_SECONDS = 62  # doctor warns about failures of the last minute
 PAST_FAILURES = re.compile(r"\d+ failures? with \w+, most recently (?:(\d+)s|1m\w*) ago")
-CLOCK_COMMAND = re.compile(r"meshctl (cluster reset-time[^'\n]*)")
 
 
 class NotRecovered(Exception):
@@ -86,7 +82,9 @@ def check_catalog(site):
             raise NotRecovered("catalog", f"{node.name} and the catalog differ in {sorted(different)[:5]}")
 
 
-def check_traffic(world):
+def check_calls(world):
+    for site in world.sites.values():
+        site.ledger.assume(verify_state(site))
     for call, response in traffic.probe(world, 5).items():
         expected = traffic.expected_response(call)
         if traffic.served_by(response) != expected:
@@ -95,7 +93,7 @@ def check_traffic(world):
 
 
 def check_dns(site):
-    names = {}
+    names = {f"{STORE}.service.mesh": site.primary.host.address}
     for owner, suffix in ((site, "mesh"), (site.other, f"{site.peer_name}.mesh")):
         instances = {service: owner.node(role) for service, (role, _, _) in SERVICES.items()}
         instances.update({node.generated[-1]: node for node in owner.nodes if node.generated})
@@ -126,6 +124,8 @@ def is_deserved(node, finding):
         return False
     if finding["Check"] == "crashes":
         return node.was_killed
+    if finding["Check"] == "health":
+        return finding["Where"] == STORE and node is site.replica
     if finding["Check"] == "exports":
         return any(name not in SERVICES or True not in verdicts(site.ledger.possible, site.sources[1], name)
                    for _, name in site.ledger.keys("export") if name in words)
@@ -142,12 +142,15 @@ def is_deserved(node, finding):
     return False
 
 
+def doctor_alarms(node):
+    return [finding for finding in node.read("/v1/mesh/doctor")["Findings"]
+            if finding["Level"] != "ok" and not is_deserved(node, finding)]
+
+
 def check_doctor(node):
     """Returns the seconds until the last warning that only counts past failures should have expired."""
-    problems = [finding for finding in node.read("/v1/mesh/doctor")["Findings"]
-                if finding["Level"] != "ok" and not is_deserved(node, finding)]
     left = 0
-    for problem in problems:
+    for problem in doctor_alarms(node):
         past = PAST_FAILURES.fullmatch(problem["What"])
         if not past:
             raise NotRecovered(f"doctor, {problem['Check']}",
@@ -165,73 +168,3 @@ def check_lifetimes(site):
     until = datetime.datetime.fromisoformat(grant["Until"][:19] + "+00:00")
     if abs(until.timestamp() - time.time()) > TIME_ERROR_MAX:
         raise NotRecovered("cluster time", f"a grant for one second in {site.name} lasts until {until}")
-
-
-def run_clock_command(world):
-    """The only repair that the operator makes."""
-    for site in world.sites.values():
-        for server in site.servers:
-            with contextlib.suppress(Unavailable):
-                fixes = "\n".join(finding["Fix"] for finding in server.read("/v1/mesh/doctor")["Findings"])
-                if command := CLOCK_COMMAND.search(fixes):
-                    outcome, _ = server.command(*command[1].split())
-                    print(f"      {server.name}'s doctor printed {command[0]!r}: {outcome.value}", flush=True)
-                    break
-
-
-def inspect_recovery(world):
-    """Raises NotRecovered or Unavailable. The cheap checks come first."""
-    world.finish_procedures()
-    if world.unfinished:
-        raise NotRecovered("procedure", f"cannot finish {', '.join(world.unfinished)}: {world.last_error}")
-    for site in world.sites.values():
-        site.ledger.assume(verify_state(site))
-    check_traffic(world)
-    for check in (verify_replication, check_catalog, check_dns, check_lifetimes):
-        for site in world.sites.values():
-            check(site)
-    warnings_left = max(traffic.POOL.map(check_doctor, world.nodes))
-    for site in world.sites.values():
-        if site.server().command("rollout", "--wait")[0] is not Outcome.ACKNOWLEDGED:
-            raise NotRecovered("rollout", f"{site.name}: {world.last_error}")
-        # A write that was queued during the trouble may have been applied since the state was read.
-        if site.ledger.doubts and verify_state(site) != site.ledger.values:
-            raise NotRecovered("writes", f"the state of {site.name} is still changing")
-    return warnings_left
-
-
-def await_recovery(world, patience):
-    """Ends all trouble and waits until everything works as the model says. Returns as check_doctor does."""
-    for node in world.nodes:
-        node.heal()
-    patience += SERVICE_SECONDS * sum(len(node.generated) for node in world.nodes)
-    started = time.monotonic()
-    while True:
-        world.supervise()
-        try:
-            warnings_left = inspect_recovery(world)
-            break
-        except (NotRecovered, Unavailable) as problem:
-            waited = time.monotonic() - started
-            if waited > scaled(patience):
-                area = getattr(problem, "area", "API")
-                raise Finding(f"no recovery ({area})", f"after {waited:.0f} s, {problem}") from None
-            if world.had_wrong_clock:
-                run_clock_command(world)
-            time.sleep(min(0.3 + waited / 5, 4))
-    for site in world.sites.values():
-        site.ledger.resolve(site.ledger.values)
-        site.policy_changed()
-        for timeline in site.timelines.values():
-            timeline.catch_up()
-    return warnings_left
-
-
-def await_clean_reports(world):
-    """The last check of a run also waits out the warnings about past failures, which must not recur."""
-    for _ in range(3):
-        seconds = await_recovery(world, world.patience)
-        if not seconds:
-            return
-        time.sleep(seconds)
-    raise Finding("no recovery (doctor, traffic)", "doctor continues to report new failures")

@@ -20,8 +20,10 @@ from pathlib import Path
 
 sys.path += [str(Path(__file__).resolve().parents[1] / folder) for folder in ("e2e", "torture")]
 import checks  # noqa: E402
+import machines  # noqa: E402
 import operations  # noqa: E402
 import plans  # noqa: E402
+import recovery  # noqa: E402
 import teams  # noqa: E402
 import traffic  # noqa: E402
 import troubles  # noqa: E402, F401
@@ -69,7 +71,7 @@ def perform(world, step):
     traffic.follow(world, affected, 1.5)
     traffic.probe(world, 0.5)
     world.last_error = error
-    return outcome.value if outcome else "done"
+    return outcome.value if isinstance(outcome, Outcome) else outcome or "done"
 
 
 def play(world, plan, result, thorough):
@@ -80,7 +82,10 @@ def play(world, plan, result, thorough):
         expect(outcome is Outcome.ACKNOWLEDGED, f"the initial policy was not accepted: {world.last_error}")
     for site in world.sites.values():
         site.admit(site.servers[1:])  # last, because on a busy machine an election could fail the steps above
-    checks.await_recovery(world, SETUP_SECONDS)
+    recovery.await_recovery(world, SETUP_SECONDS, fail_servers=False)
+    if any(step.kind == "revert_disk" for step in plan):
+        for node in world.nodes:
+            machines.take_image(node)
     for step in plan[1:]:
         result["ran"] += 1
         print(f"{time.monotonic() - started:5.1f} s  {step}", end="", flush=True)
@@ -88,13 +93,13 @@ def play(world, plan, result, thorough):
         if word == "skipped":
             result["skipped"].append(result["ran"] - 1)
         result["outcomes"][f"{step.kind} {word}"] += 1
-        print(f": {word}" + ("" if word in ("done", "acknowledged") else f" ({world.last_error})"),
-              flush=True)
+        is_success = word in ("done", "acknowledged", "working")
+        print(f": {word}" + ("" if is_success else f" ({world.last_error})"), flush=True)
     print(f"{time.monotonic() - started:5.1f} s  all trouble ends", flush=True)
     if thorough:
-        checks.await_clean_reports(world)
+        recovery.await_clean_reports(world)
     else:
-        checks.await_recovery(world, world.patience)
+        recovery.await_recovery(world, world.patience)
 
 
 def keep_evidence(world, folder):

@@ -96,7 +96,8 @@ class Timeline:
     """The successive verdicts for one call. The destination's host may lag behind, but never go back."""
 
     def __init__(self):
-        self.verdicts = [{False}]  # from the oldest that the host may still hold
+        self.verdicts = [{False}]
+        self.oldest = 0  # of those that the host may still hold; only a reverted disk lowers it
 
     def extend(self, possible):
         if possible != self.verdicts[-1]:
@@ -104,11 +105,11 @@ class Timeline:
 
     def observe(self, allowed):
         """Returns False if no verdict that the host may hold explains the observation."""
-        for position, possible in enumerate(self.verdicts):
-            if allowed in possible:
-                del self.verdicts[:position]
+        for position in range(self.oldest, len(self.verdicts)):
+            if allowed in self.verdicts[position]:
+                self.oldest = position
                 return True
         return False
 
     def catch_up(self):
-        del self.verdicts[:-1]
+        self.oldest = len(self.verdicts) - 1

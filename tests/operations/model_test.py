@@ -1,9 +1,14 @@
 #!/usr/bin/env python3
 """The fuzzer's model, generator and minimizer, without daemons."""
 
+import types
 import unittest
+from pathlib import Path
+from unittest import mock
 
-import episode  # noqa: F401
+import episode  # noqa: F401 (first, because it extends the module path)
+import checks
+import green
 import plans
 from model import Finding, Ledger, Outcome, Timeline, verdicts
 
@@ -66,6 +71,39 @@ class PolicyTest(unittest.TestCase):
         self.assertEqual(seen, [True] * 5 + [False])
 
 
+class GreenTest(unittest.TestCase):
+    """The verdicts of the invariant, for reports and failures that are functions of a simulated time."""
+
+    def verify(self, clean, calls_work=lambda now: True, tolerates=lambda now: True):
+        clock = types.SimpleNamespace(now=0, monotonic=lambda: clock.now)
+        clock.sleep = lambda seconds: setattr(clock, "now", clock.now + seconds)
+
+        def check(holds):
+            def run(_world):
+                if not holds(clock.now):
+                    raise checks.NotRecovered("area", "it fails")
+            return run
+        with mock.patch.multiple(green, time=clock, is_clean=lambda _world: clean(clock.now),
+                                 check_tolerance=check(tolerates)), \
+                mock.patch.object(checks, "check_calls", check(calls_work)):
+            try:
+                return green.verify(None)
+            except Finding as finding:
+                return finding.signature
+
+    def test_calls_may_fail_only_until_the_reports_are_due(self):
+        self.assertIs(self.verify(lambda now: True, calls_work=lambda now: now > 40), True)
+        self.assertIs(self.verify(lambda now: now < 40, calls_work=lambda now: False), False)
+        self.assertEqual(self.verify(lambda now: now < 60, calls_work=lambda now: False),
+                         "green but broken (calls)")
+
+    def test_the_alarms_that_a_stopped_server_leaves_excuse_no_false_claim(self):
+        self.assertEqual(self.verify(lambda now: not 0 < now < 20, tolerates=lambda now: False),
+                         "green but broken (fault tolerance)")
+        self.assertIs(self.verify(lambda now: now == 0, tolerates=lambda now: False), False)
+        self.assertIs(self.verify(lambda now: True, tolerates=lambda now: now > 40), True)
+
+
 class PlanTest(unittest.TestCase):
     def test_a_printed_plan_is_read_back(self):
         for seed in range(50):
@@ -75,6 +113,10 @@ class PlanTest(unittest.TestCase):
         kinds = {step.kind for generate in (plans.generate, plans.generate_teams)
                  for seed in range(50) for step in generate(seed, 40)[1:]}
         self.assertEqual(kinds, set(plans.KINDS))
+
+    def test_the_stored_lists_are_valid(self):
+        plans_read = [plans.parse(path.read_text()) for path in Path(__file__).with_name("lists").iterdir()]
+        self.assertTrue(plans_read)
 
     def test_a_wrong_list_is_rejected(self):
         setup = plans.text_of(plans.generate(1, 0))

@@ -206,9 +206,9 @@ def listening_port(node):
 
 
 @action("services", 3, host=lambda draw: draw.host(("a", "b", "c")), prefix=PREFIXES,
-        count=size(SERVICES_MAX - 2), tags=size(TAGS_MAX))
+        count=size(SERVICES_MAX - 3), tags=size(TAGS_MAX))
 def reload(world, host, prefix, count, tags):
-    """Replaces the services that a host has beside its two usual ones. A new prefix renames them all."""
+    """Replaces the services that a host has beside its usual ones. A new prefix renames them all."""
     node = usable_node(world, host)
     path = Path(node.conf_dir, "generated.yaml")
     previous = path.read_text() if path.exists() else "{}"
@@ -274,7 +274,7 @@ def revoke_old_root(world, site):
     old = [root["ID"] for root in server.read("/v1/connect/ca/roots")["Roots"] if not root["Active"]]
     if not old:
         raise Unavailable("there is no old root")
-    site.saved.pop("backup", None)  # As documented, hosts would have to join again after restoring it.
+    site.discard_copies(site.nodes)  # As documented, hosts would have to join again after restoring one.
     return server.command("ca", "revoke", old[0])[0]
 
 
@@ -282,7 +282,7 @@ def revoke_old_root(world, site):
 def rotate_gossip_key(world, site):
     site = world.sites[site]
     server = site.server()
-    site.saved.pop("backup", None)  # As documented, it has the wrong key from now on.
+    site.discard_copies(site.nodes)  # As documented, they have the wrong key from now on.
     return server.command("keyring", "rotate", timeout=15)[0]
 
 
@@ -362,9 +362,7 @@ def restore_backup(world, site):
         outcome, _ = first.command(*restore, "--trust-clock", timeout=60)
     if outcome is not ACKNOWLEDGED:
         raise Finding("lost change (backup)", f"{first.name} cannot restore its backup: {world.last_error}")
-    site.ledger.rewind(saved, outcome)
-    site.replication.resolve({})  # unchecked until the next change
-    site.changes.clear()  # The history's indexes may be used again.
+    site.rewind(saved)
     first.joined = True
     first.await_api()
     for server in others:
@@ -381,7 +379,8 @@ def replace_host(world, host):
         servers = node.site.server().read("/v1/operator/raft/configuration")["Servers"]
         if sum(server["Voter"] for server in servers) < 3 or not all(s.joined for s in node.site.servers):
             raise Unavailable("the cluster cannot lose a server")
-    node.site.saved.pop("backup", None)  # As documented, the host would have to join again after a restore.
+    # As documented, the host would have to join again after a restore.
+    node.site.discard_copies(node.site.servers if len(node.site.servers) == 1 else ())
     node.erase()
     rejoin(node)
     world.finish_procedures()

@@ -9,7 +9,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from model import Finding, verdicts
-from world import SERVICES, WEB_USER
+from world import SERVICES, STORE, STORE_PORT, WEB_USER
 
 RESOLVER = ("127.128.0.53", 53)
 ALIAS = "alias"  # a name without instances, which a resolver can point at the peer's db
@@ -23,7 +23,7 @@ def calls_of(site):
     calls = [Call(site, name + suffix, port, "/" if protocol == "http" else None)
              for name, (_, port, protocol) in SERVICES.items() for suffix in ("", f".{site.peer_name}")]
     return [*calls, Call(site, "api", SERVICES["api"][1], "/admin/"),
-            Call(site, ALIAS, SERVICES["db"][1], None)]
+            Call(site, ALIAS, SERVICES["db"][1], None), Call(site, STORE, STORE_PORT, None)]
 
 
 def all_calls(world):
@@ -101,7 +101,10 @@ def probe(world, timeout, calls=None):
     world.scan_logs()  # discards the denials of earlier calls
     responses = dict(zip(calls, POOL.map(lambda call: make_call(call, timeout), calls)))
     for call, response in responses.items():
-        if served_by(response):
+        if response == f"{call.site.name}/replica":
+            raise Finding("replica served", f"{describe(call)} reached {call.site.replica.name}, "
+                          "whose check has not passed since it booted")
+        if served_by(response) and call.name != STORE:
             name, service = response.split("/")
             site = world.sites[name]
             if not site.timelines[site.sources[site is not call.site], service].observe(True):

@@ -7,7 +7,8 @@ import signal
 import struct
 import time
 
-import checks
+import green
+import recovery
 import traffic
 from disks import fill
 from harness import run
@@ -34,18 +35,6 @@ def kill(world, host):
     node.troubles["down"] = lambda: None
     node.end_daemon()
     node.manager.drop()
-
-
-@action("trouble/kill", host=Draw.host)
-def reboot(world, host):
-    """A crash that also loses the run directory and the sockets that the service manager holds."""
-    node = world.node(host)
-    node.end_daemon()
-    node.steer.stop(signal.SIGKILL)
-    node.manager.drop()
-    node.empty("run", keep=[os.path.basename(node.manager.path)])
-    node.start_steer()
-    node.await_api()
 
 
 @action("trouble/pause", 2, host=Draw.host)
@@ -161,7 +150,13 @@ def heal(world, host):
     world.finish_procedures()
 
 
+@action("always", 1.5)
+def trust_reports(world):
+    """Whatever the trouble, either the reports show it or everything works."""
+    return "working" if green.verify(world) else "reported"
+
+
 @action("always", 0.4)
 def settle(world):
     """Ends all trouble and checks the recovery. Every run also ends with this."""
-    checks.await_recovery(world, world.patience)
+    recovery.await_recovery(world, world.patience)

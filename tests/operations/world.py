@@ -4,6 +4,7 @@ In each site, hosts a and b are agents and the rest are servers. Host b calls th
 """
 
 import contextlib
+import itertools
 import json
 import os
 import re
@@ -12,6 +13,7 @@ import signal
 import subprocess
 import sys
 import time
+import uuid
 from http.client import HTTPException
 from pathlib import Path
 
@@ -23,12 +25,17 @@ from mesh import MeshHost
 from model import Finding, Ledger, Outcome, Timeline, verdicts
 from plans import SITES
 from processes import run_process
-from sites import Wan, peer
+from sites import GATEWAY_PORT, ROUTER, Wan, on_router, peer
 
 WEB_USER = 4001
 # name: (host, port, protocol). With one instance each, it is clear which host decided on a call.
 SERVICES = {"api": ("a", 8080, "http"), "db": ("a", 5432, "tcp"), "admin": ("b", 8081, "http"),
             "vault": ("c", 8200, "tcp")}
+# A database on two hosts. Its check passes only on the primary.
+STORE, STORE_PORT, STORE_HOSTS = "store", 6379, ("a", "c")
+STORE_CHECK = {"http": f"http://127.0.0.1:{STORE_PORT}/", "interval": "3s", "flap": {"off": True}}
+# `ip netns exec` has given the command a mount namespace of its own.
+WITH_BOOT_ID = ["sh", "-c", 'mount --bind "$0" /proc/sys/kernel/random/boot_id && exec "$@"']
 DATA_SIZE = "2g"
 SETUP_SECONDS = 180
 ABORT = re.compile(r"^.*(fatal: .*CHECK.*|(?:ERROR: \w+|WARNING: Thread)Sanitizer.*|runtime error: .*)$",
@@ -57,6 +64,12 @@ class Node(MeshHost):
         self.next_start = 0.0
         self.generated = []  # names of the services that the last acknowledged reload added
         self.registrations = Ledger()
+        self.image = None  # of the data directory, see machines.py
+        self.ports = {}  # of the applications, as backends.py takes them
+        self.applications = None
+        self.public_port = None  # that the site's router forwards to this host's gateway
+        self.boot_file = Path(host.path("boot_id"))
+        self.boot_file.write_text(f"{uuid.uuid4()}\n")
         self.log_path = Path(host.path(f"meshd-{self.verb}.log"))
         self.log_path.touch()
         self.log = self.log_path.open(errors="replace")
@@ -102,8 +115,9 @@ class Node(MeshHost):
     def launch(self):
         """Starts the daemon with the descriptors that its predecessor left with the service manager."""
         with self.manager.passing() as (through, kept):
-            self.daemon = self.host.start([*through, self.programs.meshd, self.verb, *self.place],
-                                          f"meshd-{self.verb}", env=self.environment, pass_fds=kept)
+            command = [*WITH_BOOT_ID, str(self.boot_file), self.programs.meshd, self.verb, *self.place]
+            self.daemon = self.host.start([*through, *command], f"meshd-{self.verb}", env=self.environment,
+                                          pass_fds=kept)
         self.daemon.allow_exit(-signal.SIGKILL, -signal.SIGTERM)  # send_signal() goes by PID
         self.known_pids.add(self.daemon.pid)
         self.restart_due = False
@@ -117,6 +131,24 @@ class Node(MeshHost):
         with contextlib.suppress(Failed):
             wait_until("the API", responds, Fixed(seconds), 0.1)
 
+    def power_off(self, number):
+        """Also loses the run directory, and the sockets that the service manager holds."""
+        self.end_daemon(number)
+        for program in filter(None, (self.steer, self.applications)):
+            program.stop(signal.SIGKILL)
+        self.manager.catch_up()
+        self.manager.drop()
+        self.empty("run", keep=[os.path.basename(self.manager.path)])
+
+    def boot(self):
+        """The service manager starts the daemon afterwards."""
+        self.boot_file.write_text(f"{uuid.uuid4()}\n")
+        if self.ports:
+            words = [Path(__file__).with_name("backends.py"), self.site.name, json.dumps(self.ports)]
+            self.applications = self.host.start([sys.executable, "-S", *words, self.host.path("primary")],
+                                                "backends")
+        self.start_steer()
+
     def erase(self):
         """The host loses its disk, and with it all its troubles."""
         self.joined = False
@@ -124,7 +156,7 @@ class Node(MeshHost):
         self.heal()
         self.manager.drop()
         self.empty("data")
-        self.registrations = Ledger()
+        self.registrations, self.image = Ledger(), None
 
     def empty(self, folder, keep=()):
         for path in Path(self.host.path(folder)).iterdir():
@@ -138,6 +170,12 @@ class Node(MeshHost):
     @property
     def usable(self):
         return self.joined and not {"down", "paused"} & set(self.troubles)
+
+    @property
+    def timelines(self):
+        """Of the calls that this host decides on."""
+        return [timeline for (_, service), timeline in self.site.timelines.items()
+                if SERVICES[service][0] == self.role]
 
     def request(self, method, path, body=None, timeout=None):
         """Returns the status and body. The status is 0 if there was no response."""
@@ -156,8 +194,8 @@ class Node(MeshHost):
             raise Unavailable(f"GET {path} on {self.name}: {status} {body[:200].decode(errors='replace')}")
         return json.loads(body)
 
-    def write(self, method, path, body=None):
-        status, response = self.request(method, path, body)
+    def write(self, method, path, body=None, timeout=None):
+        status, response = self.request(method, path, body, timeout)
         if status == 200 and response.strip() != b"false":
             return Outcome.ACKNOWLEDGED
         self.site.world.last_error = f"{status} {response[:200].decode(errors='replace')}"
@@ -210,10 +248,16 @@ class Site:
         self.timelines = {(source, service): Timeline() for source in self.sources for service in SERVICES}
         self.changes = []  # (index in the history, delta), for undo
         self.saved = {}  # "snapshot" or "backup": the ledger at that time
+        self.primary = None  # of the store
+        self.free_addresses = itertools.cycle(f"10.77.0.{number}" for number in range(50, 250))
 
     @property
     def other(self):
         return self.world.sites[self.peer_name]
+
+    @property
+    def replica(self):
+        return next(node for node in map(self.node, STORE_HOSTS) if node is not self.primary)
 
     @property
     def timeout(self):
@@ -233,7 +277,7 @@ class Site:
         running = [server for server in self.servers if server.usable] or self.servers
         for server in running if len(running) > 1 else ():
             with contextlib.suppress(Unavailable):
-                if server.read("/v1/status/leader", timeout=1).startswith(server.host.address):
+                if server.read("/v1/status/leader", timeout=1).startswith(f"{server.host.address}:"):
                     return server
         return running[0]
 
@@ -248,20 +292,57 @@ class Site:
         for (source, service), timeline in self.timelines.items():
             timeline.extend(verdicts(self.ledger.possible, source, service))
 
+    def rewind(self, saved):
+        """The servers' state is again what it was when this ledger was saved."""
+        self.ledger.rewind(saved, Outcome.ACKNOWLEDGED)
+        self.replication.resolve({})  # unchecked until the next change
+        self.changes.clear()  # The history's indexes may be used again.
+
+    def discard_copies(self, nodes):
+        """Discards the backup, and these hosts' images."""
+        self.saved.pop("backup", None)
+        for node in nodes:
+            node.image = None
+
+    def promote(self, node):
+        self.primary = node
+        Path(self.replica.host.path("primary")).unlink(missing_ok=True)
+        Path(node.host.path("primary")).touch()
+
+    def publish_addresses(self):
+        """Updates the names in `join`. The files are mounted, so they must be changed in place."""
+        names = "".join(f"{server.host.address} {server.name}.test\n" for server in self.servers)
+        for node in self.nodes:
+            Path(node.host.etc, "hosts").write_text(f"127.0.0.1 localhost\n{names}")
+
+    def renumber(self, node):
+        """Replaces the host's address. The site's names and its router follow."""
+        address = node.host.address = next(self.free_addresses)
+        for command in ("-4 addr flush dev eth0", f"addr add {address}/24 dev eth0",
+                        "route replace default dev eth0", f"route replace 203.0.113.0/24 via {ROUTER}"):
+            self.network.ip("-n", node.host.namespace, *command.split())
+        if node.public_port:
+            on_router(self.network, "nft", f'insert rule ip wan inbound iifname "wan" tcp dport '
+                      f"{node.public_port} dnat to {address}:{GATEWAY_PORT}")
+        self.publish_addresses()
+
     def configure(self, node, gateway):
+        join = json.dumps([f"{server.name}.test" for server in self.servers])
+        config = Path(node.config)
+        config.write_text(re.sub(r"(?m)^bind:.*", f"join: {join}", config.read_text()))
         own = {name: place for name, place in SERVICES.items() if place[0] == node.role}
         services = [{"name": name, "port": port, "protocol": protocol}
                     for name, (_, port, protocol) in own.items()]
-        ports = {name: (port, protocol) for name, (_, port, protocol) in own.items()}
+        node.ports = {name: (port, protocol) for name, (_, port, protocol) in own.items()}
         if node.role == "b":
             services.append({"name": "web", "port": 7000, "process": {"user": str(WEB_USER)}})
-            ports["web"] = (7000, "tcp")
+            node.ports["web"] = (7000, "tcp")
+        if node.role in STORE_HOSTS:
+            services.append({"name": STORE, "port": STORE_PORT, "protocol": "tcp", "check": STORE_CHECK})
+            node.ports[STORE] = (STORE_PORT, "role")
         peering = {"peering": {"gateway": True}} if gateway and node.role == "b" else {}
         node.add_service_file("base", json.dumps({"services": services, **peering}))
-        if ports:
-            script = Path(__file__).with_name("backends.py")
-            node.host.start([sys.executable, "-S", script, self.name, json.dumps(ports)], "backends")
-        node.start_steer()
+        node.boot()
 
     def join(self, node):
         """Returns whether the host is now a member."""
@@ -277,6 +358,8 @@ class Site:
         return node.joined
 
     def start(self, gateway):
+        self.publish_addresses()
+        self.promote(self.node(STORE_HOSTS[0]))
         for node in self.nodes:
             self.configure(node, gateway)
         first = self.servers[0]
@@ -326,7 +409,10 @@ class World:
             if partial in (site.name, "both"):
                 site.servers[0].use_subscriptions()
         gateways = [east.node("b")] * (gateway == "east") + east.servers
-        peer(east.servers[0], west.servers[0], [wan.forward(node.host) for node in gateways])
+        addresses = [wan.forward(node.host) for node in gateways]
+        for node, address in zip(gateways, addresses):
+            node.public_port = address.rpartition(":")[2]
+        peer(east.servers[0], west.servers[0], addresses)
 
     def scan_logs(self):
         for node in self.nodes:
