@@ -456,6 +456,7 @@ void Agent::local_changed() {
 
 // Without the checks, which know what they have reported.
 void Agent::local_state_changed() {
+  protections_.locate(local_, loop_.now());
   follow_aliases();
   // The proxy must know an instance before the catalog sends callers to it.
   if (!local_.services().same_version(view_->local.services())) publish();
@@ -476,9 +477,9 @@ void Agent::catalog_changed() {
 // True if they have changed.
 bool Agent::follow_protections() {
   const Replica& replica = link_.replica();
-  if (!replica.ready() || !protections_.follow(replica.catalog(), replica.fresh_at())) return false;
-  local_.set_protections(protections_.protections());
-  return true;
+  const bool changed = replica.ready() && protections_.follow(replica.catalog(), replica.fresh_at());
+  if (changed) local_.set_protections(protections_.protections());
+  return protections_.locate(local_, loop_.now()) || changed;
 }
 
 // True if a service has gone.
@@ -594,7 +595,8 @@ void Agent::publish() {
                                                     .kv_bytes = kv_bytes_,
                                                     .kv_bytes_max = kv_bytes_max_,
                                                     .listening = listening_,
-                                                    .demand = link_.demand()});
+                                                    .demand = link_.demand(),
+                                                    .watch_failure = link_.replica().failure()});
   view_ = std::move(next);
   on_view_(view_);
 }

@@ -11,6 +11,7 @@
 #include "agent/state/local_state.h"
 #include "agent/membership/member.h"
 #include "agent/membership/user_events.h"
+#include "base/result.h"
 #include "base/time.h"
 #include "model/catalog/catalog.h"
 #include "net/address.h"
@@ -43,7 +44,9 @@ struct AgentView {
   std::uint64_t kv_bytes = 0, kv_bytes_max = 0;  // what keys take at the servers, and may take; 0: not known
   std::shared_ptr<const ListenAddresses> listening = nullptr;  // null until the listeners are open
   std::shared_ptr<CatalogDemand> demand = nullptr;  // null if nothing can be loaded
+  std::optional<Error> watch_failure{};  // why it is not connected; Code::Denied: the servers reject this node
 
+  [[nodiscard]] bool has_leader() const { return connected && !leader.empty(); }
   // Records the use of a topic, and returns whether this view has it. If not, it is being loaded.
   bool use(const model::Topic& topic) const {
     if (demand != nullptr) demand->use(topic);

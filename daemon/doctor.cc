@@ -171,6 +171,7 @@ agent::ServersFact servers_fact(const DoctorSources& from, MonoTime now) {
   servers.leader = from.view.leader;
   servers.local = from.server;
   servers.link = from.link;
+  servers.failure = from.view.watch_failure;
   if (from.mesh != nullptr && from.mesh->steering() != nullptr) servers.addresses = from.mesh->keeper().servers();
   if (from.view.replica_ready) servers.age = std::max(now - from.view.fresh_at, Duration{});
   return servers;

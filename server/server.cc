@@ -159,7 +159,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<CanaryDuty>();
   add_service<FlowService>(traffic_folder(options.data_dir));
   auto& traffic = add_service<TrafficService>(traffic_folder(options.data_dir));
-  add_service<ProblemService>(traffic);
+  problems_ = &add_service<ProblemService>(traffic);
   add_service<OverviewService>();
   add_service<RelayService>();
   add_service<LookupService>();
@@ -249,6 +249,7 @@ void Server::set_identity(std::shared_ptr<const net::TlsIdentity> identity, std:
 
 void Server::on_member(const gossip::MemberEvent& event) {
   health_->on_member(event);
+  problems_->on_member(event);
   transport_.set_gossip_address(event.member.id.to_string(), gossiped_rpc_address(event));
 }
 

@@ -42,6 +42,7 @@ namespace mesh::server {
 
 class ExpiredServers;
 class PeeringService;
+class ProblemService;
 
 struct ServerOptions {
   std::string data_dir;
@@ -171,6 +172,7 @@ class Server final : private RaftHostObserver, private StateObserver {
   HealthDuty* health_ = nullptr;       // in services_
   PeeringService* peering_ = nullptr;  // in services_
   ExpiredServers* expired_ = nullptr;  // in services_
+  ProblemService* problems_ = nullptr;  // in services_
   net::Timer drain_timer_;
   MonoTime drain_until_ = kNever;
   bool failed_ = false;  // nothing here hears of a next leader any more

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/result.h"
 #include "base/time.h"
 #include "model/service/service.h"
 #include "model/telemetry/finding.h"
@@ -34,6 +35,7 @@ struct ServersFact {
   std::vector<std::string> addresses{};
   std::optional<Duration> age{};  // of the catalog; none: there is none
   bool local = false;             // this host is a server
+  std::optional<Error> failure{};  // of the catalog's watch stream
 };
 
 struct CertificateFact {
@@ -128,6 +130,7 @@ struct UdpSenderFact {
   std::uint64_t refused = 0;
   std::uint64_t lost = 0;
   std::string failure{};  // why this host cannot carry UDP; empty: it can
+  std::uint64_t misdirected = 0;  // packets, also of TCP, whose socket selected a network interface
 };
 
 // An egress policy of this host.

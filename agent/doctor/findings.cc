@@ -62,6 +62,13 @@ Finding of_servers(const ServersFact& servers, bool expired_server) {
     return fault(std::move(place), fmt::format("there is no leader, and this server's certificate has expired; {}", age),
                  "run 'systemctl start meshd-server' on all servers, because a bare majority cannot renew expired certificates; "
                  "if a server is permanently lost, run 'meshctl cluster recover' on one of the others");
+  if (servers.failure && servers.failure->code == Code::Denied)
+    return fault(std::move(place), fmt::format("the servers reject this host: {}; {}", servers.failure->message, age),
+                 "stop meshd on this host, run 'meshctl leave --force' and join again");
+  // The leader is forgotten well before then, unless a server still responds.
+  if (servers.failure && !servers.leader.empty() && servers.age.value_or(Duration::max()) > kCatalogAgeWarning)
+    return fault(std::move(place), fmt::format("a server is reachable, but does not send the catalog: {}; {}", servers.failure->message, age),
+                 "run 'meshctl doctor' on that server, and check its log");
   if (!servers.connected)
     return fault(std::move(place), fmt::format("no server is reachable ({}); {}", servers.link, age),
                  "run 'systemctl start meshd-server' on the servers, or open their RPC port to this host; meanwhile DNS and traffic work for the services that this agent has cached");
@@ -83,7 +90,7 @@ Finding of_keys(const KeysFact& keys) {
 }
 
 Finding of_lost_address(const LostAddressFact& lost) {
-  const std::string fix = lost.key.empty() ? "restore the network; the agent moves to a new address of the same IP version once it has a default route and a valid configuration"
+  const std::string fix = lost.key.empty() ? "restore the network; the agent moves to a new address of the same IP version once it has a valid configuration, and a default route or a match for its address template"
                                            : fmt::format("update {} in meshd.yaml, or remove it to follow address changes; then restart the agent", lost.key);
   return fault({"address", lost.address}, "this host no longer has this address, so other hosts cannot reach it", fix);
 }

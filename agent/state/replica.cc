@@ -126,6 +126,7 @@ Status Replica::take(model::WatchMessage message) {
   }
   if (!complete) return {};
   connected_ = true;
+  failure_.reset();
   loading_ = loading_ && catalog_.is_partial();  // a complete replica resumes without a snapshot
   backoff_ = kReplicaRetryMin;
   fresh_at_ = loop_.now() - leader_contact;
@@ -189,6 +190,7 @@ void Replica::drop_stream(const Error& why) {
     told_at_ = loop_.now();
   }
   if (why.code == Code::Corrupt) distrust_ = true;
+  failure_ = why;
   silence_.stop();
   update_.stop();
   snapshot_.reset();

@@ -63,6 +63,8 @@ class Replica final : private net::RpcStreamObserver {
   [[nodiscard]] const model::Catalog& catalog() const { return catalog_; }
   [[nodiscard]] bool ready() const { return ready_; }          // has been whole once
   [[nodiscard]] bool connected() const { return connected_; }  // the stream stands and has delivered
+  // Why the last stream ended; none while connected. A change of this alone is not announced.
+  [[nodiscard]] const std::optional<Error>& failure() const { return failure_; }
   // The catalog was current on the leader at this time, as far as is known.
   [[nodiscard]] MonoTime fresh_at() const { return fresh_at_; }
 
@@ -101,6 +103,7 @@ class Replica final : private net::RpcStreamObserver {
   bool ready_ = false;
   bool connected_ = false;
   bool distrust_ = false;  // the hash did not agree: ask for everything
+  std::optional<Error> failure_;
   MonoTime fresh_at_{};
   Duration backoff_ = kReplicaRetryMin;
   MonoTime told_at_{};  // of the last warning

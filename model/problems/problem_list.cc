@@ -95,6 +95,13 @@ ProblemList outage_problem_list(ServerOutage outage, WallTime since) {
       problem.cause = "A server is reachable, but a majority of the servers is down or disconnected.";
       advice = "Run 'systemctl start meshd-server' on the servers that are down, or restore their network.";
       break;
+    case ServerOutage::Rejected:
+      list.stale_reason = "the servers reject this host";
+      problem.rule = "rejected-host";
+      problem.title = "The servers reject this host";
+      problem.cause = "It is not a member: it joined after a restored backup was written, or was removed.";
+      advice = "Stop meshd on this host, run 'meshctl leave --force' and join again.";
+      break;
     case ServerOutage::NoResponse:
       list.stale_reason = "the leader does not respond";
       problem.rule = "unknown";

@@ -63,7 +63,7 @@ void sanitize(HostReport& report);
 // The value for `list.hash`. It ignores figures and times, which change with every step.
 [[nodiscard]] std::string problem_list_hash(const ProblemList& list);
 
-enum class ServerOutage : std::uint8_t { Unreachable, NoLeader, NoResponse };
+enum class ServerOutage : std::uint8_t { Unreachable, NoLeader, NoResponse, Rejected };
 // The list that an agent returns when it cannot get the leader's.
 [[nodiscard]] ProblemList outage_problem_list(ServerOutage outage, WallTime since);
 

@@ -39,6 +39,7 @@ struct ProblemService::Evaluator {
     HostReportTable::Contents hosts;
     std::vector<model::ServerStatus> servers;
     WallTime now;
+    std::optional<model::Problem> rejected_hosts{};
   };
 
   Evaluation run(Input input) {
@@ -60,6 +61,7 @@ struct ProblemService::Evaluator {
         finder.evaluate({input.catalog, input.hosts.findings, events, input.now});
     certificates.add_to(problems, certificate_states(input.catalog, input.now), input.now);
     acl_capacity.add_to(problems, input.catalog, input.now);
+    if (input.rejected_hosts) problems.push_back(std::move(*input.rejected_hosts));
     add_cluster_problems(problems, input.servers, input.now);
     const bool active = !problems.empty() || !input.hosts.findings.empty() ||
                         !input.catalog.checks_in(model::CheckStatus::Critical).empty() ||
@@ -120,6 +122,20 @@ void ProblemService::on_role() {
   update_gauges();
 }
 
+void ProblemService::on_member(const gossip::MemberEvent& event) {
+  rejected_.on_member(event, parts_.state(), parts_.loop.now());
+}
+
+void ProblemService::on_changes(const model::ChangeSet& changes) {
+  for (const model::RowChange& row : changes.rows)
+    if (row.table_id == model::kTableMembers) rejected_.recheck(row.key, parts_.state(), parts_.loop.now());
+}
+
+void ProblemService::on_loaded() {
+  state_lost_ = false;
+  rejected_.recheck_all(parts_.state(), parts_.loop.now());
+}
+
 void ProblemService::read(Request<model::ProblemsRequest>& request, net::RpcReply reply) {
   auto ticket = reads_.reserve(request.caller.node_id);
   if (!ticket.ok()) return reply.finish(ticket.error());
@@ -170,6 +186,9 @@ void ProblemService::evaluate() {
   timer_.start_after(kProblemEvaluationInterval);
   if (evaluating_ || state_lost_) return;
   const State& state = parts_.state();
+  std::optional<model::Problem> rejected;
+  if (parts_.host.serves()) rejected = rejected_.problem(parts_.loop.now(), parts_.clock.now());
+  changed_ = changed_ || rejected.has_value();
   // Every change of a check's status is in the history. A server's failure is noticed with the next step.
   if (!changed_ && !current_->active && steps_.empty() && history_hash_ == state.history().hash()) return;
   changed_ = false;
@@ -177,6 +196,7 @@ void ProblemService::evaluate() {
   history_hash_ = state.history().hash();
   Evaluator::Input input{state.catalog(),   state.history(), std::exchange(steps_, {}), {}, {},
                          parts_.clock.now()};
+  input.rejected_hosts = std::move(rejected);
   // Reading the reports visits every member, which would stall the Raft loop of a large cluster.
   std::optional<std::pair<HostReportTable, State>> reports;
   if (parts_.host.is_leader()) {

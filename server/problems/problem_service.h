@@ -8,6 +8,7 @@
 #include "net/loop/timer.h"
 #include "net/loop/work_queue.h"
 #include "server/problems/host_report_table.h"
+#include "server/problems/rejected_hosts.h"
 #include "server/rpc/service_parts.h"
 
 namespace mesh::server {
@@ -22,7 +23,9 @@ class ProblemService final : public Service {
 
   void serve(RpcService& rpc) override;
   void on_role() override;
-  void on_loaded() override { state_lost_ = false; }
+  void on_member(const gossip::MemberEvent& event);
+  void on_changes(const model::ChangeSet& changes) override;
+  void on_loaded() override;
   void on_state_lost() override { state_lost_ = true; }
 
  private:
@@ -50,6 +53,7 @@ class ProblemService final : public Service {
   std::shared_ptr<Evaluator> evaluator_;  // used only by the jobs of `evaluations_`
   std::shared_ptr<const Evaluation> current_;
   HostReportTable hosts_;
+  RejectedHosts rejected_;
   WallTime elected_{};                        // zero unless this server is the leader
   std::vector<model::TrafficStepPtr> steps_;  // not yet evaluated
   std::uint64_t history_hash_ = 0;            // at the last evaluation

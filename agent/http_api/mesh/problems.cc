@@ -47,6 +47,7 @@ void report_server_outage(ProblemsQuery query) {
   model::ServerOutage outage = model::ServerOutage::NoResponse;
   if (view.leader.empty()) outage = model::ServerOutage::NoLeader;
   if (!view.connected) outage = model::ServerOutage::Unreachable;
+  if (view.watch_failure && view.watch_failure->code == Code::Denied) outage = model::ServerOutage::Rejected;
   const Duration age =
       view.replica_ready ? std::max(parts.loop.now() - view.fresh_at, Duration{}) : Duration{};
   const WallTime since =

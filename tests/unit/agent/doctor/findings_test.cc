@@ -86,6 +86,18 @@ TEST_CASE("a clock is told when it is more than half a minute off, either way") 
   EXPECT(has(only(facts).what, "600 s behind"));
 }
 
+TEST_CASE("servers: a host that gets no catalog from a running server is told the server's reason") {
+  DoctorFacts facts;
+  facts.servers = ServersFact{.link = "connected to 10.0.0.11:8300", .failure = error(Code::Denied, "node x is not a member")};
+  EXPECT_EQ(only(facts).level, FindingLevel::Error);
+  EXPECT(has(only(facts).what, "the servers reject this host: node x is not a member"));
+  EXPECT(has(only(facts).fix, "meshctl leave --force"));
+  facts.servers->failure = error(Code::Unavailable, "this server is behind the agent");
+  EXPECT(has(only(facts).what, "no server is reachable"));
+  facts.servers->leader = "10.0.0.11:8300";
+  EXPECT(has(only(facts).what, "does not send the catalog: this server is behind the agent"));
+}
+
 TEST_CASE("servers: unreachable and leaderless are errors, an old catalog is a warning") {
   DoctorFacts facts;
   facts.servers = ServersFact{.connected = true, .link = "", .leader = "10.0.0.11:8300", .addresses = {"10.0.0.11:8300"}, .age = seconds(1)};

@@ -1,5 +1,6 @@
 #include "server/problems/host_report_table.h"
 
+#include "server/problems/rejected_hosts.h"
 #include "tests/test.h"
 #include "tests/unit/server/command_maker.h"
 
@@ -54,6 +55,39 @@ TEST_CASE("a live host is unreported until it reaches the leader, and once it fa
   EXPECT_EQ(cluster.unreported(kNow + hours(1)), Names{"a"});
   cluster.report(kNow + hours(1));
   EXPECT(cluster.unreported(kNow + hours(1)).empty());
+}
+
+TEST_CASE("a live host that is not a member is a problem until it joins or stops") {
+  Cluster cluster(model::kCommandLevel);
+  const model::NodeId late("00000002-0000-4000-8000-000000000000");
+  const MonoTime start(hours(1));
+  RejectedHosts rejected;
+  const auto gossips = [&](const model::NodeId& id, const char* name, gossip::MemberState state) {
+    gossip::MemberEvent event;
+    event.member.id = Uuid::parse(id.text()).value();
+    event.member.attributes.name = name;
+    event.member.state = state;
+    rejected.on_member(event, cluster.state(), start);
+  };
+  const auto named = [&](Duration after) {
+    return rejected.problem(start + after, kNow).value_or(model::Problem()).named_nodes;
+  };
+  gossips(cluster.id, "a", gossip::MemberState::Alive);
+  gossips(late, "late", gossip::MemberState::Alive);
+  EXPECT(named(kHostRejectedAfter - seconds(1)).empty());
+  EXPECT_EQ(named(kHostRejectedAfter), Names{"late"});
+  SUBCASE("it stops") { gossips(late, "late", gossip::MemberState::Failed); }
+  SUBCASE("this server had not applied its admission yet") {
+    cluster.join(late, "late", model::kCommandLevel);
+    rejected.recheck(late.text(), cluster.state(), start);
+  }
+  EXPECT(named(hours(1)).empty());
+
+  model::MemberRevokeCommand revoke;
+  revoke.node_id = cluster.id;
+  REQUIRE_EQ(cluster.run(revoke).code, 0);
+  rejected.recheck_all(cluster.state(), start);
+  EXPECT_EQ(named(hours(1)), Names{"a"});
 }
 
 TEST_CASE("a host reports the restarts of its own instances only") {
