@@ -32,6 +32,8 @@ class FaultTarget {
   virtual void rot_truncation(HostId host) = 0;                 // the same, where the log says that it was cut last; REQUIRES !up(host)
   virtual void spoil_state(HostId) {}                           // its state changes unnoticed; spares it if too many are damaged
   virtual void lose_tables() {}                                 // of all servers that can make their state anew from the log, else of one
+  virtual void copy_disk(HostId) {}                             // as a snapshot of its machine does
+  virtual void revert_disk(HostId) {}                           // to that copy; REQUIRES !up
   virtual void slow_disk(HostId, bool) {}                       // as its driver judges it
   virtual void propose_many(HostId) {}                          // a burst of writes; REQUIRES up
   virtual void change_members() = 0;

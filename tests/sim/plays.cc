@@ -38,6 +38,7 @@ void Plays::begin() {
   if (play_ == Play::LostTables) begin_lost_tables();
   if (play_ == Play::Outcast) begin_outcast();
   if (play_ == Play::LonelyLeader) begin_lonely_leader();
+  if (play_ == Play::Reverted) begin_reverted();
 }
 
 void Plays::begin_split_change() {
@@ -165,6 +166,19 @@ void Plays::begin_lonely_leader() {
   cut_off(first_, true, true);
   queue_.after(kSoon, [this, mine = number_] {
     if (!stopped_ && mine == number_ && target_.leads(first_)) violation("{} leads on and hears nobody", first_);
+  });
+}
+
+void Plays::begin_reverted() {
+  subject_ = draw_other(first_);
+  target_.copy_disk(subject_);
+  queue_.after(rng_.between(milliseconds(1), milliseconds(800)), [this, host = subject_] {
+    if (stopped_ || !target_.up(host) || !target_.leads(first_)) return;
+    target_.crash(host, false);
+    target_.revert_disk(host);
+    queue_.after(rng_.between(milliseconds(1), milliseconds(50)), [this, host] {
+      if (!target_.up(host)) target_.start(host);
+    });
   });
 }
 

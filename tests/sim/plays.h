@@ -15,6 +15,7 @@
 //   LostTables     all servers end and find their tables gone, or one does: the log has everything, and so may others
 //   Outcast        a follower is paused, flaps, or is cut off from all, from the leader, or one way: the leader stays, in its term
 //   LonelyLeader   a leader is cut off: soon it does not take itself for one any more
+//   Reverted       a follower restarts from an older copy of its disk, under the same leader: it must catch up
 //
 // To add one: the enumerator, its two steps here, its needs in set_stage() of profile.cc. One thread; queue, network and
 // target must outlive it.
@@ -60,6 +61,7 @@ class Plays {
   void begin_lost_tables();
   void begin_outcast();
   void begin_lonely_leader();
+  void begin_reverted();
   void flap(HostId host, MonoTime until);
   void split_change(HostId leader);
   void end_after(Duration least, Duration most);

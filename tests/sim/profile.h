@@ -15,7 +15,7 @@
 namespace mesh::sim {
 
 // A script of faults that the run repeats (plays.h).
-enum class Play : std::uint8_t { None, SplitChange, HastyVoter, LateAnswers, DeafHandOver, RottenCut, UnheardRepair, RottenRead, WrongState, AllSlow, LostTables, Outcast, LonelyLeader };
+enum class Play : std::uint8_t { None, SplitChange, HastyVoter, LateAnswers, DeafHandOver, RottenCut, UnheardRepair, RottenRead, WrongState, AllSlow, LostTables, Outcast, LonelyLeader, Reverted };
 
 // What the adversary of a run concentrates on (adversary.h).
 enum class Focus : std::uint8_t { None, Elections, Repair };

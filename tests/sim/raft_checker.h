@@ -43,6 +43,12 @@ class RaftChecker {
   // was down may have lost entries, if it says so.
   void on_recovered(HostId host, const raft::RecoveredState& recovered, const raft::PersistBatch* in_flight, bool rotten);
   void on_durable(HostId host, const raft::PersistBatch& batch);
+  // The disk was copied, or became that copy again.
+  void on_copied(HostId host) { copies_[host] = shadows_[host]; }
+  void on_reverted(HostId host) {
+    shadows_[host] = copies_.at(host);
+    under_repair_.erase(host);
+  }
 
   struct Before {
     raft::Role role = raft::Role::Follower;
@@ -109,6 +115,7 @@ class RaftChecker {
   void check_quorum_holds(HostId leader, const raft::Core& core, raft::Index index, raft::Term term) const;
 
   std::vector<Shadow> shadows_;
+  std::map<HostId, Shadow> copies_;
   std::map<std::pair<raft::Term, HostId>, raft::ServerId> votes_;  // the candidate, by term and voter
   std::map<HostId, OpenRepair> under_repair_;
   std::map<raft::Term, std::map<raft::ServerId, std::vector<std::uint64_t>>> repairs_;  // nonces, by follower

@@ -58,6 +58,8 @@ class RaftCluster final : public FaultTarget {
   void rot_truncation(HostId host) override;
   void spoil_state(HostId host) override;
   void lose_tables() override;
+  void copy_disk(HostId host) override { servers_[host]->copy_disk(); }
+  void revert_disk(HostId host) override { servers_[host]->revert_disk(); }
   void slow_disk(HostId host, bool slow) override { servers_[host]->slow_disk(slow); }
   void propose_many(HostId host) override;
   void change_members() override;

@@ -86,7 +86,7 @@ void Server::start() {
   recovered.state_hash = running_->machine.state_hash();
   raft::RecoveredState whole = recovered;
   CHECK(running_->log->bring_into_memory(whole.log).ok(), "log");
-  around_.checker.on_recovered(host_, whole, in_flight_ ? &*in_flight_ : nullptr, rotten_);
+  around_.checker.on_recovered(host_, whole, in_flight_ ? &*in_flight_ : nullptr, rotten_ || reverted_);
   rotten_ = recovered.log.damaged;
   in_flight_.reset();
   TRACE(around_.queue, "server {} starts: term {}, log {} to {}, tables at {}", host_,
@@ -305,6 +305,7 @@ Duration Server::draw_sync() {
 
 void Server::persist(raft::PersistBatch batch) {
   CHECK(!in_flight_, "server {}: a second batch before the first is durable", host_);
+  if (batch.mark_damage && !disk_faulty_ && !reverted_) violation("server {} takes its intact log for damaged", host_);
   in_flight_ = std::move(batch);
   in_lane(Lane::Log, draw_sync(), [this] { write_in_flight(); });
 }
@@ -390,6 +391,23 @@ void Server::rot() {
 void Server::lose_tables() {
   TRACE(around_.queue, "fault: the tables of server {} are lost", host_);
   CHECK(SimTables(platter_).start_anew().ok(), "new tables");
+}
+
+void Server::copy_disk() {
+  copy_ = DiskCopy{{}, platter_};
+  for (const std::string& path : disk_.paths()) copy_->files[path] = *disk_.content(path);
+  around_.checker.on_copied(host_);
+}
+
+void Server::revert_disk() {
+  TRACE(around_.queue, "fault: the disk of server {} is reverted", host_);
+  for (const std::string& path : disk_.paths()) CHECK(disk_.remove(path).ok(), "remove");
+  for (const auto& [path, content] : copy_->files) disk_.put(path, content);
+  platter_ = copy_->tables;
+  platter_.crash(false);
+  in_flight_.reset();
+  reverted_ = true;
+  around_.checker.on_reverted(host_);
 }
 
 void Server::rot_truncation() { damaged(flip_last_truncation(disk_, rng_)); }

@@ -64,6 +64,8 @@ class Server {
   void rot_truncation();        // the record of the last truncation, if there is one. REQUIRES !up()
   void spoil_state();           // a register changes in memory, and with it what follows. REQUIRES up()
   void lose_tables();           // as if they were damaged and put aside. REQUIRES !up()
+  void copy_disk();
+  void revert_disk();           // to the last copy. REQUIRES !up()
   void slow_disk(bool slow);
   [[nodiscard]] bool rotten() const { return rotten_ || tables_rotten_ || spoilt_ || stateless_; }  // and not yet known to be whole again
   [[nodiscard]] bool up() const { return process_.up(); }
@@ -157,6 +159,12 @@ class Server {
   bool disk_faulty_ = false;  // a fault of the disk struck: its errors may end the process
   std::uint32_t command_level_ = model::kCommandLevel;
   TablePlatter platter_;
+  struct DiskCopy {
+    std::map<std::string, Bytes> files;
+    TablePlatter tables;
+  };
+  std::optional<DiskCopy> copy_;
+  bool reverted_ = false;  // ever
   std::optional<raft::PersistBatch> in_flight_;  // given to the log lane, not yet durable
   std::unique_ptr<Running> running_;
 };

@@ -34,6 +34,8 @@ class MemoryLog final : public LogStore {
     std::erase_if(log_.entries, [&](const Entry& entry) { return entry.index >= from; });
   }
 
+  void restore(RecoveredLog copy) { log_ = std::move(copy); }
+
  protected:
   Status write_durably(const PersistBatch& batch) override {
     if (batch.mark_damage) log_.damaged = true;

@@ -101,4 +101,13 @@ TEST_CASE("settled asks for the hard state and the log") {
   EXPECT(outbox.durable_hard_state() == HardState{Term(2), ServerId(1)});
 }
 
+TEST_CASE("a second repair does not end with the first one's write") {
+  Outbox outbox({}, Index(0));
+  outbox.clear_damage();
+  (void)outbox.persisted(outbox.take_batch()->number);
+  EXPECT(outbox.damage_cleared());
+  outbox.mark_damage();
+  EXPECT_FALSE(outbox.damage_cleared());
+}
+
 }  // namespace mesh::raft::outbox_test

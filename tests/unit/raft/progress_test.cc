@@ -40,6 +40,49 @@ TEST_CASE("a refused probe goes back, a stale refusal changes nothing") {
   EXPECT(progress.has_room(options()));
 }
 
+// Followers of older releases never report that they were reverted.
+TEST_CASE("a follower that does not apply what it acknowledged is probed, and its rejection is believed") {
+  Progress progress = replicating(9);
+  const auto responds = [&progress](Duration after) {
+    progress.hear(kStart + after, seconds(5));
+    progress.note_applied(Index(4), Index(9), kStart + after);
+    progress.doubt_match(kStart + after, seconds(1));
+  };
+  responds(seconds(1));
+  responds(milliseconds(1'900));
+  EXPECT(progress.replicating());
+  EXPECT_FALSE(progress.rejected(Index(9), Index(4)));  // it may be stale
+  responds(seconds(2));
+  EXPECT(progress.probing());
+  EXPECT(progress.next() == Index(10));
+  SUBCASE("it has lost them") {
+    EXPECT(progress.rejected(Index(9), Index(4)));
+    EXPECT(progress.match() == Index(0));
+    EXPECT(progress.next() == Index(5));
+  }
+  SUBCASE("it is only slow") {
+    progress.accepted(Index(9));
+    EXPECT_FALSE(progress.rejected(Index(9), Index(4)));
+    EXPECT(progress.match() == Index(9));
+  }
+  progress.check_invariants();
+}
+
+TEST_CASE("a stall is the time in which a follower responds, lacks committed entries and applies none") {
+  Progress progress = replicating(9);
+  const auto stall_at = [&progress](int second, std::uint64_t applied, std::uint64_t commit) {
+    progress.hear(kStart + seconds(second), seconds(5));
+    progress.note_applied(Index(applied), Index(commit), kStart + seconds(second));
+    return progress.stalled_for();
+  };
+  EXPECT(stall_at(1, 9, 9) == seconds(0));
+  EXPECT(stall_at(4, 9, 9) == seconds(0));
+  EXPECT(stall_at(7, 9, 20) == seconds(3));
+  EXPECT(stall_at(60, 9, 20) == seconds(3));  // it was down
+  EXPECT(stall_at(61, 9, 20) == seconds(4));
+  EXPECT(stall_at(62, 10, 20) == seconds(0));
+}
+
 TEST_CASE("the window is bounded in messages and in bytes") {
   Progress progress = replicating(4);
   progress.sent(Index(5), 10, kStart);

@@ -247,6 +247,12 @@ void Script::machine(const std::vector<std::string>& words) {
     one.unapplied.clear();
   } else if (verb == "empty") {
     one.durable = {};
+  } else if (verb == "copy") {
+    one.log_copy = one.log.open().value();
+    one.tables_copy = one.durable;
+  } else if (verb == "revert") {
+    one.log.restore(one.log_copy);
+    one.durable = one.tables_copy;
   } else if (verb == "damage") {
     one.log.damage(Index(number(words.at(2))));
   } else if (verb == "flush") {

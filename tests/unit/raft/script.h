@@ -15,6 +15,7 @@
 //   disk N hold|free|full|room|slow|fit|failed                     apply N hold|free
 //   spoil N                    its state changes unnoticed        empty N   its tables are gone at the next start
 //   flush N                    its tables are durable             damage N I   its log loses I and all behind it
+//   copy N                     its disk is copied                 revert N     it is down, and its disk becomes that copy
 //   show IDS                   one line of state each              lease N
 #pragma once
 
@@ -42,6 +43,8 @@ class Script {
     MemoryLog log;
     MemoryTables durable;
     MemoryTables tables;
+    RecoveredLog log_copy;
+    MemoryTables tables_copy;
     MonoTime now{};
     std::deque<Event> inbox;
     bool disk_held = false;

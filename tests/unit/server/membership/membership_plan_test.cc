@@ -209,6 +209,14 @@ TEST_CASE("a leader whose own row is gone hands over: the next leader removes it
   EXPECT(c.next().kind == Step::HandOver);
 }
 
+TEST_CASE("a voter that is stalled or being repaired cannot stand in for one that is removed") {
+  Cluster c({1, 2, 3});
+  SUBCASE("stalled") { c.follower(2).stalled_for = minutes(1); }
+  SUBCASE("damaged") { c.follower(2).damaged = true; }
+  EXPECT(outcome_of(check_dispensable(c.view, s(3))) == Code::Precondition);
+  EXPECT(check_dispensable(c.view, s(2)).ok());
+}
+
 TEST_CASE("who asks whether a server can be spared gets the reason why not") {
   Cluster c({1, 2, 3}, {4});
   EXPECT(check_dispensable(c.view, s(1)).ok());

@@ -101,6 +101,22 @@ TEST_CASE("a server that is down is a problem, and critical without failure tole
   EXPECT_EQ(problems_with({{.rule = "zone", .node = "a", .named_nodes = {"a", "b"}}}).size(), 1u);
 }
 
+TEST_CASE("a server that responds but is behind is a problem, and adds no failure tolerance") {
+  std::vector<model::ServerStatus> servers;
+  for (const char* name : {"a", "b", "c"})
+    servers.push_back({.name = name, .role = model::ServerRole::Voter});
+  servers[1].trouble = "older release";
+  servers[2].trouble = "not catching up";
+  servers[2].stalled_for = minutes(1);
+  std::vector<model::Problem> problems;
+  add_cluster_problems(problems, servers, WallTime() + hours(1));
+  REQUIRE_EQ(problems.size(), 1u);
+  EXPECT_EQ(problems[0].rule, "server-behind");
+  EXPECT_EQ(problems[0].node, "c");
+  EXPECT(problems[0].severity == model::ProblemSeverity::Critical);
+  EXPECT(problems[0].since == WallTime() + minutes(59));
+}
+
 TEST_CASE("gateway certificates that are unusable or not renewed are problems") {
   using enum model::GatewayCertificateState;
   const WallTime start = WallTime() + hours(1);

@@ -181,6 +181,12 @@ TEST_CASE("how many servers may fail follows from those that are well") {
   }
   EXPECT(autopilot_health(status).healthy);
   EXPECT_EQ(autopilot_health(status).failure_tolerance, 2);
+  for (const auto& [trouble, tolerance] : std::map<std::string, std::uint64_t>{
+           {"not catching up", 1}, {"log damaged", 1}, {"full disk", 1}, {"slow disk", 2}, {"older release", 2}}) {
+    status.servers[4].trouble = trouble;
+    EXPECT_EQ(autopilot_health(status).failure_tolerance, tolerance);
+    EXPECT_EQ(autopilot_health(status).healthy, tolerance == 2);
+  }
   status.servers[4].last_contact = seconds(60);
   EXPECT_FALSE(autopilot_health(status).healthy);
   EXPECT_EQ(autopilot_health(status).failure_tolerance, 1);
