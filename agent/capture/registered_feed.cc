@@ -193,7 +193,8 @@ bool RegisteredFeed::settle(const net::IpAddress& ip, proxy::RegisteredTable& ta
     const auto& [key, target] = *claim.target;
     const bool udp = claim.udp_mesh_port != 0;
     if (target.name == nullptr || (!settled.empty() && settled.back().address == claim.address && settled.back().udp == udp)) continue;
-    if (target.direct || !claim.balanced)
+    // The kernel restores a reply's source from the mesh address, so two UDP addresses must not share one.
+    if (target.direct || !claim.balanced || (udp && model::InstanceBlock::of_service(target.mesh.v4_value())))
       settled.push_back({claim.address, proxy::direct_capture_address(target.mesh, claim.address), claim.secondary, udp});
     else if (udp)
       settled.push_back({claim.address, {target.mesh, claim.udp_mesh_port}, false, true});

@@ -6,7 +6,7 @@
 // address it is has it, else the first by name: whoever registers somebody else's address does not get their callers.
 //
 // An address leads to its service's mesh address, or with DialedDirectly to proxy::direct_capture_address(). A secondary
-// address always does the latter, and yields to every other claim.
+// address always does the latter, and yields to every other claim. A UDP address does the latter too.
 // For the addresses of peers, see imported_addresses.h.
 #pragma once
 

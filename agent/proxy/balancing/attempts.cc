@@ -36,8 +36,8 @@ bool Attempts::next_usable(EndpointSelector& selector, const Asked& asked, MonoT
     for (const Affinity& earlier : asked.affinities)
       if (earlier.among == candidates_ && tried_.empty() && !has_chosen()) chosen_ = candidates_->choose_again(earlier.id, now);
     if (candidates_ != nullptr && asked.preferred != model::kAnyInstance) {
-      chosen_ = candidates_->choose_pinned(asked.preferred, tried_, now);
-      if (has_chosen() && (!endpoint().usable() || chosen_.use.ejected())) chosen_ = {};
+      Candidate preferred = candidates_->choose_pinned(asked.preferred, tried_, now);
+      if (preferred.endpoint != nullptr && preferred.endpoint->usable() && !preferred.use.ejected()) chosen_ = std::move(preferred);
     }
     if (candidates_ != nullptr && pinned_) chosen_ = candidates_->choose_pinned(asked.pinned, tried_, now);
     else if (candidates_ != nullptr && !has_chosen()) chosen_ = candidates_->choose(std::span(tried_).subspan(tried_before_), now, selector.rng(), asked.sticky);

@@ -16,11 +16,12 @@ struct InstanceRoute {
   model::InstanceHash instance = model::kAnyInstance;
   std::string port;         // its name
   net::Address captured{};  // the registered address that the client dialed; port 0 for an instance name
+  model::InstanceHash preferred = model::kAnyInstance;  // instead of `instance`, see DirectAddress::pinned
 };
 
-// Where capture sends connections for a registered address of a service with DialedDirectly. The result is
-// the only information that reaches the proxy, so both its address and its port are hashes of `registered`.
-// For a service without a block, it is a mesh address that has no route.
+// Where capture sends datagrams for a registered address, and connections if its service has DialedDirectly.
+// The result is the only information that reaches the proxy, so both its address and its port are hashes of
+// `registered`. For a service without a block, it is a mesh address that has no route.
 [[nodiscard]] net::Address direct_capture_address(const net::IpAddress& service,
                                                   const net::Address& registered);
 

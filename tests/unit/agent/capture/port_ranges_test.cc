@@ -4,6 +4,7 @@
 #include "agent/capture/exposure.h"
 #include "agent/capture/registered_feed.h"
 #include "agent/claims/file_claims.h"
+#include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/balancing/sessions.h"
 #include "agent/proxy/listeners/negotiated.h"
 #include "model/catalog/tables.h"
@@ -187,13 +188,31 @@ TEST_CASE("a port is captured separately for TCP and UDP") {
   site.add({.name = "dns", .port = 53, .udp_ports = {{.port = 53, .mesh_port = 5353}, {.port = 54}}});
   site.put({model::kTableNames, "dns",
             encode(model::Name{.service = "dns", .address = "127.128.0.5", .ports = {{53, "main"}}})});
+  const auto own = [](std::string_view address) {
+    return proxy::direct_capture_address(at("127.128.0.5:0").ip, at(address)).to_string();
+  };
   EXPECT_EQ(to_text(Registered{.addresses = site.feed.addresses()}),
-            "10.0.0.2:53 127.128.0.5:53\nagent /udp 10.0.0.2:53 127.128.0.5:5353\n"
-            "agent /udp 10.0.0.2:54 127.128.0.5:54\nagent \n");
+            fmt::format(
+                "10.0.0.2:53 127.128.0.5:53\nagent /udp 10.0.0.2:53 {}\nagent /udp 10.0.0.2:54 {}\nagent \n",
+                own("10.0.0.2:53"), own("10.0.0.2:54")));
   proxy::ProxySnapshot snapshot;
   snapshot.registered = site.feed.shared();
   EXPECT(redirected_address(snapshot, at("10.0.0.2:53")) == at("127.128.0.5:53"));
   EXPECT(redirected_address(snapshot, at("10.0.0.2:54")) == at("10.0.0.2:54"));
+}
+
+TEST_CASE("each UDP address of a balanced service has its own mesh address, if the service has a block") {
+  Site site;
+  for (const char* ip : {"10.0.0.2", "10.0.0.3"})
+    site.add({.id = ip, .name = "snmp", .address = ip, .udp_ports = {{.port = 161}}});
+  const auto captured = [&site](const char* mesh) {
+    site.put({model::kTableNames, "snmp", encode(model::Name{.service = "snmp", .address = mesh})});
+    REQUIRE_EQ(site.feed.addresses().size(), 2U);
+    return site.feed.addresses();
+  };
+  const auto in_block = captured("127.128.0.5");
+  EXPECT(in_block[0].mesh != in_block[1].mesh);
+  EXPECT(captured("127.128.200.5")[1].mesh == at("127.128.200.5:161"));
 }
 
 TEST_CASE("a captured port is tried at each service whose range has it, the narrowest first") {

@@ -269,6 +269,24 @@ TEST_CASE("udp: an open tunnel follows a change of its instance") {
   EXPECT_EQ(hosts.dropped(), 0);
 }
 
+TEST_CASE("udp: a captured address that is not pinned reaches its instance while that is usable") {
+  UdpHosts hosts;
+  const net::Address registered{net::IpAddress::v4(0x0a000003), 514};
+  const net::Address mesh = direct_capture_address(kLogs.ip, registered);
+  MeshEndpoint dialed = hosts.c.endpoint("logs-1");
+  const auto reaches = [&](const Application& application) {
+    hosts.offer({hosts.b.endpoint("logs-1"), dialed}, {{registered, hash_of(dialed), "udp/514", 0, false}});
+    const std::size_t before = application.received.size();
+    for (std::uint64_t n = 0; n < 20; ++n) hosts.senders.send(n, "poll", mesh);
+    return hosts.until([&] { return application.received.size() == before + 20; });
+  };
+  EXPECT(reaches(hosts.on_c));
+  dialed.healthy = false;
+  EXPECT(reaches(hosts.on_b));
+  dialed.healthy = true;
+  EXPECT(reaches(hosts.on_c));
+}
+
 TEST_CASE("udp: flows are balanced unless they address one instance") {
   UdpHosts hosts;
   const net::Address registered{net::IpAddress::v4(0x0a000003), 514};
