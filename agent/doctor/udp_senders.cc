@@ -51,13 +51,22 @@ Findings older_udp_path_findings(const model::Catalog& catalog, std::string_view
 
 Findings udp_sender_findings(const UdpSenderFact& host) {
   Place place{"udp", "this host"};
-  if (host.refused != 0 && !host.failure.empty())
-    return {fault(
+  Findings out;
+  if (host.misdirected != 0)
+    out.push_back(warning(
+        {"steering", "this host"},
+        fmt::format("a socket that selects a network interface cannot reach the mesh (packets refused: {})",
+                    host.misdirected),
+        "remove the interface from the application's settings (SO_BINDTODEVICE, IP_UNICAST_IF or "
+        "IP_PKTINFO); or let it dial the service's real address, and run 'meshctl capture off' for it"));
+  if (host.refused != 0 && !host.failure.empty()) {
+    out.push_back(fault(
         std::move(place),
         fmt::format("UDP to mesh addresses is refused (datagrams: {}): {}", host.refused, host.failure),
         "send to the service's real address, or use TCP; or give meshd-steer BPF and cgroup v2, and run "
-        "'systemctl restart meshd-steer'")};
-  Findings out;
+        "'systemctl restart meshd-steer'"));
+    return out;
+  }
   if (host.refused != 0)  // a host that carries UDP reports only those of other namespaces
     out.push_back(warning(
         place,

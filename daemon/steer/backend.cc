@@ -81,6 +81,9 @@ Answer Backend::start() {
   if (choice_ == Choice::Nftables) return redirect({}, {Fault::None, "selected by --mode", ""});
   const Trouble why = sk_lookup_.attach();
   if (why.any()) return choice_ == Choice::Auto ? redirect({}, why) : answer_with(why);
+  // Capture redirects before any agent comes, and these programs keep its packets on the host. A handover reports their failure.
+  if (records_senders_ && !cgroup_root_.empty() && !SenderHooks::are_pinned(sk_lookup_.folder()))
+    (void)SenderHooks::attach(sk_lookup_.folder(), cgroup_root_);
   Answer answer = steered_by(sk_lookup_);
   if (const auto now = sk_lookup_.status(); now.ok()) {
     answer.listeners = now->listeners;
@@ -136,6 +139,7 @@ UdpDrops Backend::udp_drops() const {
   UdpDrops drops = SenderHooks::drops(sk_lookup_.folder());
   if (!senders_) drops.foreign = 0;  // without a sink, the program takes this namespace for another
   drops.refused = redirected_ ? nft_refused_datagrams() : sk_lookup_.refused_datagrams();
+  if (redirected_) drops.misdirected += nft_misdirected_packets();
   return drops;
 }
 

@@ -75,7 +75,8 @@ enum SenderDescriptor : std::uint8_t { kCallerTable, kCgroupTable, kUdpQueue, kU
 #define MESH_UDP_DROPS_FIELDS(F)                                             \
   F(1, std::uint64_t, refused, "Refused", "the host could not carry them")   \
   F(2, std::uint64_t, lost, "Lost", "the queue was full")                    \
-  F(3, std::uint64_t, foreign, "Foreign", "they were sent in another network namespace")
+  F(3, std::uint64_t, foreign, "Foreign", "they were sent in another network namespace") \
+  F(4, std::uint64_t, misdirected, "Misdirected", "their socket selected a network interface; includes TCP")
 struct UdpDrops {
   MESH_MESSAGE(UdpDrops, MESH_UDP_DROPS_FIELDS)
 };

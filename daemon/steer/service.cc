@@ -199,6 +199,7 @@ bool Service::look_at_udp_drops(MonoTime now) {
   udp_drops_.refused += seen.refused - std::min(seen.refused, udp_drops_seen_.refused);
   udp_drops_.lost += seen.lost - std::min(seen.lost, udp_drops_seen_.lost);
   udp_drops_.foreign += seen.foreign - std::min(seen.foreign, udp_drops_seen_.foreign);
+  udp_drops_.misdirected += seen.misdirected - std::min(seen.misdirected, udp_drops_seen_.misdirected);
   udp_drops_seen_ = seen;
   if (udp_drops_ == before && now < udp_drops_recent_until_) return false;
   udp_drops_recent_until_ = udp_drops_ == before ? kNever : now + kUdpDropsRecent;

@@ -74,6 +74,13 @@ alarm 20;
 $from = recv(S, $text, 9999, 0);
 print !$from ? "blocked" : $from eq $to ? $text : "misaddressed", "\\n";
 """,
+    # Sends one datagram to a mesh address from a socket that is bound to eth0.
+    "usr/bin/misdirect": """#!/usr/bin/perl
+socket(S, 2, 2, 0);
+setsockopt(S, 1, 25, "eth0") or die $!;
+$to = pack("S n C4 x8", 2, 7, 127, 128, 1, 1);
+print send(S, "hello", 0, $to) ? "sent" : $! == 1 ? "blocked" : $!, "\\n";
+""",
     "etc/systemd/system/sender.service": "[Unit]\nStartLimitIntervalSec=0\n[Service]\nType=oneshot\n"
                                          "ExecStart=/usr/bin/perl /etc/sender\n",
     "usr/bin/engine": Path(__file__).with_name("engine").read_text(),
@@ -93,7 +100,8 @@ class Test:
 
     def steps(self):
         return [self.steering, self.caller_identity, self.host_facts, self.exposure, self.direct_callers,
-                self.capture, self.exited_senders, self.datagrams, self.port_ranges, self.egress,
+                self.capture, self.exited_senders, self.datagrams, self.bound_sockets,
+                self.port_ranges, self.egress,
                 self.other_namespaces, self.client_addresses,
                 self.declared_namespace, self.container_rules,
                 self.crash, self.daemons_stopped,
@@ -192,6 +200,12 @@ class Test:
         output = self.run("; ".join(f"{SHOP} udp {call}" for call in calls))
         self.run(f"rm {file} && meshctl reload")
         return same(output, "hello hello hello")
+
+    def bound_sockets(self):
+        same(self.run("misdirect"), "blocked")
+        warning = "selects a network interface"
+        wait_until("doctor warns", lambda: warning in self.run("meshctl doctor", check=False), 120, 5)
+        return "blocked and reported"
 
     def port_ranges(self):
         """The unit's first connection from outside comes before the agent has seen the listener."""
@@ -320,7 +334,7 @@ class Test:
         self.exposure()
         status = self.run("meshd-steer status")
         expect(re.search(rf"{REMOTE} to port 5432: [1-9]", status), status)
-        same(self.run("udp 7; udp 127.128.1.1 7 connect"), "blocked")
+        same(self.run("udp 7; udp 127.128.1.1 7 connect; misdirect"), "blocked blocked")
         return same(self.mode(), "nftables")
 
     def removal(self):

@@ -21,6 +21,10 @@ namespace {
 
 std::string sender_hook_folder(const std::string& bpf_folder) { return bpf_folder + "/senders"; }
 
+bool has_egress_link(const std::string& folder) {
+  return ::access((folder + "/link_sent").c_str(), F_OK) == 0;
+}
+
 // A full receive buffer loses no datagram, because the filter has queued it by then. The socket is bound
 // to the loopback device, or a restarted agent would inherit it as one of its own (kept_sockets.cc).
 Result<UniqueFd> open_udp_sink(const bpf_object* object) {
@@ -91,9 +95,14 @@ UdpDrops SenderHooks::drops(const std::string& bpf_folder) {
   UdpDrops counted;
   counted.lost = total("/lost");
   counted.foreign = total("/foreign");
+  counted.misdirected = total("/misdirected");
   return counted;
 }
 
-bool SenderHooks::attached() const { return ::access((folder_ + "/link_sent").c_str(), F_OK) == 0; }
+bool SenderHooks::attached() const { return has_egress_link(folder_); }
+
+bool SenderHooks::are_pinned(const std::string& bpf_folder) {
+  return has_egress_link(sender_hook_folder(bpf_folder));
+}
 
 }  // namespace mesh::steer

@@ -22,6 +22,7 @@ class SenderHooks {
                                                   const std::string& cgroup_root);
   // Succeeds if there are none.
   [[nodiscard]] static Status remove(const std::string& bpf_folder);
+  [[nodiscard]] static bool are_pinned(const std::string& bpf_folder);
   // Without `refused`, which steering counts.
   [[nodiscard]] static UdpDrops drops(const std::string& bpf_folder);
 

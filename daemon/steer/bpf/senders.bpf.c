@@ -3,7 +3,8 @@
 //
 // Only an egress program sees a socket's owner as sock_diag reports it. It runs in every network namespace,
 // where user IDs may be mapped, and also for packets that a firewall drops. So it only leaves a note, which
-// becomes a record when the connection or datagram reaches the agent.
+// becomes a record when the connection or datagram reaches the agent. The same program keeps packets for mesh
+// addresses from leaving the host.
 #include <linux/bpf.h>
 #include <linux/if_ether.h>
 #include <linux/in.h>
@@ -122,6 +123,14 @@ struct {
   __type(value, __u64);
 } foreign SEC(".maps");
 
+// Packets for mesh addresses that were routed to a network interface.
+struct {
+  __uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+  __uint(max_entries, 1);
+  __type(key, __u32);
+  __type(value, __u64);
+} misdirected SEC(".maps");
+
 struct sender {
   __u64 cgroup;
   __u64 uid;
@@ -224,9 +233,22 @@ static __always_inline void note_datagram(struct __sk_buff* packet, const struct
   packet->priority = taken ? 0 : ticket;
 }
 
+// If a socket selects an interface, the kernel skips the loopback route, and would send the payload to a
+// router unencrypted. A VRF with a loopback address delivers its TCP connections locally.
+static __always_inline int may_use_interface(struct __sk_buff* packet, volatile __u32* slot) {
+  if (packet->protocol != bpf_htons(ETH_P_IP)) return 1;
+  if (!is_mesh(load32(packet, offsetof(struct iphdr, daddr), slot))) return 1;
+  const __u32 protocol = bpf_ntohl(load32(packet, offsetof(struct iphdr, ttl), slot)) >> 16 & 0xff;
+  const __u32 source = bpf_ntohl(load32(packet, offsetof(struct iphdr, saddr), slot));
+  if (protocol == IPPROTO_TCP && source >> 24 == IN_LOOPBACKNET) return 1;
+  count(&misdirected);
+  return 0;
+}
+
 SEC("cgroup_skb/egress")
 int sent(struct __sk_buff* packet) {
-  if (packet->ifindex != LOOPBACK_INDEX) return 1;
+  volatile __u32 slot[2] __attribute__((aligned(8)));
+  if (packet->ifindex != LOOPBACK_INDEX) return may_use_interface(packet, slot);
   struct bpf_sock* socket = packet->sk;
   if (!socket) return 1;
   socket = bpf_sk_fullsock(socket);
@@ -234,7 +256,6 @@ int sent(struct __sk_buff* packet) {
   const int connects = socket->type == TYPE_STREAM && socket->state == BPF_TCP_SYN_SENT;
   if (!connects && (socket->type != TYPE_DATAGRAM || socket->protocol != IPPROTO_UDP)) return 1;
   if (packet->protocol != bpf_htons(ETH_P_IP)) return 1;
-  volatile __u32 slot[2] __attribute__((aligned(8)));
   const __u32 transport = (bpf_ntohl(load32(packet, 0, slot)) >> 24 & 0xf) * 4;
   struct headers is = {load32(packet, offsetof(struct iphdr, saddr), slot),
                        load32(packet, offsetof(struct iphdr, daddr), slot), load32(packet, transport, slot),

@@ -100,7 +100,11 @@ Status apply_rules(std::string (*rules)(const RedirectPorts&, ChangedPorts), con
 std::string nft_rules(const RedirectPorts& ports, ChangedPorts changed) {
   // A table must exist to be deleted: made first, in the same transaction.
   std::string out = fmt::format("table ip {0}\ndelete table ip {0}\ntable ip {0} {{\n", kNftTable);
-  out += "  counter refused_udp {\n  }\n";
+  out += "  counter refused_udp {\n  }\n  counter misdirected {\n  }\n";
+  // As may_use_interface() in senders.bpf.c. It precedes the translation, which retains the socket's interface.
+  out += "  chain interfaces {\n    type filter hook output priority -150;\n";
+  out += "    ip saddr 127.0.0.0/8 ip protocol tcp accept\n";
+  out += "    ip daddr 127.128.0.0/10 oif != lo counter name misdirected drop\n  }\n";
   out += "  chain to_agent {\n    type nat hook output priority -100;\n";
   if (ports.dns_udp) out += fmt::format("    ip daddr 127.128.0.53 udp dport 53 dnat to 127.0.0.1:{}\n", *ports.dns_udp);
   if (ports.dns_tcp) out += fmt::format("    ip daddr 127.128.0.53 tcp dport 53 dnat to 127.0.0.1:{}\n", *ports.dns_tcp);
@@ -173,8 +177,10 @@ Status nft_remove() {
 bool nft_present() { return nft_has_table(fmt::format("ip {}", kNftTable)); }
 
 // Queries the kernel directly, which is much cheaper than starting nft.
-bool nft_has_table(std::string_view table) {
-  if (::access(kNft, X_OK) != 0) return false;  // the query would load the kernel module
+bool nft_has_table(std::string_view table) { return nft_find_table(table) == 0; }
+
+int nft_find_table(std::string_view table) {
+  if (::access(kNft, X_OK) != 0) return ENOENT;  // the query would load the kernel module
   struct {
     nlmsghdr header;
     nfgenmsg family;
@@ -187,10 +193,11 @@ bool nft_has_table(std::string_view table) {
   request.header.nlmsg_len = static_cast<std::uint32_t>(sizeof(nlmsghdr) + sizeof(nfgenmsg) + request.attribute.nla_len);
   request.header.nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETTABLE;
   request.header.nlmsg_flags = NLM_F_REQUEST;
-  return netlink_request(NETLINK_NETFILTER, std::as_bytes(std::span(&request, 1)).first(request.header.nlmsg_len)) == 0;
+  const int failure = netlink_request(NETLINK_NETFILTER, std::as_bytes(std::span(&request, 1)).first(request.header.nlmsg_len));
+  return failure == EPROTONOSUPPORT || failure == EINVAL ? ENOENT : failure;  // the kernel lacks nfnetlink or nf_tables
 }
 
-std::uint64_t nft_refused_datagrams() {
+static std::uint64_t counted_packets(const std::array<char, 12>& counter) {
   struct {
     nlmsghdr header;
     nfgenmsg family;
@@ -201,7 +208,7 @@ std::uint64_t nft_refused_datagrams() {
     nlattr type_attribute;
     std::uint32_t type;
   } request{{sizeof request, NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETOBJ, NLM_F_REQUEST, 0, 0}, {NFPROTO_IPV4, 0, 0},
-            {16, NFTA_OBJ_TABLE}, {"meshd_steer"}, {16, NFTA_OBJ_NAME}, {"refused_udp"}, {8, NFTA_OBJ_TYPE}, htonl(NFT_OBJECT_COUNTER)};
+            {16, NFTA_OBJ_TABLE}, {"meshd_steer"}, {16, NFTA_OBJ_NAME}, counter, {8, NFTA_OBJ_TYPE}, htonl(NFT_OBJECT_COUNTER)};
   std::array<std::byte, 256> response{};
   if (netlink_request(NETLINK_NETFILTER, std::as_bytes(std::span(&request, 1)), response) != 0) return 0;
   bool in_data = false;
@@ -219,6 +226,9 @@ std::uint64_t nft_refused_datagrams() {
   }
   return 0;
 }
+
+std::uint64_t nft_refused_datagrams() { return counted_packets({"refused_udp"}); }
+std::uint64_t nft_misdirected_packets() { return counted_packets({"misdirected"}); }
 
 Status nft_delete_table(std::string_view table) {
   if (!nft_has_table(table)) return {};

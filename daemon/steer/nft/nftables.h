@@ -39,9 +39,13 @@ enum class ChangedPorts : std::uint8_t { Tell, Refuse };
 [[nodiscard]] bool nft_present();
 // Datagrams for mesh addresses since the last nft_apply(); 0 if the counter cannot be read.
 [[nodiscard]] std::uint64_t nft_refused_datagrams();
+// Likewise, packets for mesh addresses that were routed to a network interface.
+[[nodiscard]] std::uint64_t nft_misdirected_packets();
 
 // `table` includes the family, ip or inet, as in "inet meshd_capture".
 [[nodiscard]] bool nft_has_table(std::string_view table);
+// 0 if it exists, ENOENT if it or nftables does not, and otherwise the errno of the query.
+[[nodiscard]] int nft_find_table(std::string_view table);
 // Fine if there is no such table.
 [[nodiscard]] Status nft_delete_table(std::string_view table);
 // The expression that matches `field` (saddr or daddr) against a network.
