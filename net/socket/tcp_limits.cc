@@ -18,6 +18,7 @@ namespace {
 
 constexpr Duration kKeepAliveIdleMax = seconds(15);  // some firewalls forget a connection after 30 s
 constexpr std::int64_t kKeepAliveProbesMax = 10;
+constexpr int kKernelProbes = 9;          // tcp_keepalive_probes
 constexpr int kLoopbackIdleSeconds = 60;  // probes there only find a peer that has closed its socket
 constexpr int kOlderIdleSeconds = 60;     // the default up to release 0.3.0
 
@@ -71,8 +72,14 @@ void set_stream_options(int descriptor, const Endpoint& address, int buffer_byte
 void renew_stream_options(int descriptor, const Endpoint& remote, int buffer_bytes) {
   if (remote.is_unix()) return;
   if (buffer_bytes != 0) limit_unsent(descriptor, buffer_bytes / 2);  // a smaller SO_RCVBUF would drop what its window allowed
-  if (is_other_host(remote) && tcp_option(descriptor, TCP_KEEPIDLE) == kOlderIdleSeconds && tcp_option(descriptor, TCP_USER_TIMEOUT) == 0)
-    set_default_keepalive(descriptor);
+}
+
+// limit_tcp() probes at equal intervals, and many times. Releases up to 0.3.0 did so by default.
+bool seems_limited(int descriptor, const Endpoint& remote) {
+  if (!is_other_host(remote)) return false;
+  if (tcp_option(descriptor, TCP_USER_TIMEOUT) != 0) return true;
+  const int idle = tcp_option(descriptor, TCP_KEEPIDLE);
+  return idle != kOlderIdleSeconds && idle == tcp_option(descriptor, TCP_KEEPINTVL) && tcp_option(descriptor, TCP_KEEPCNT) >= kKernelProbes;
 }
 
 void limit_tcp(int descriptor, const Endpoint& remote, const TcpLimits& limits) {

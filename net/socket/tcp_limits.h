@@ -16,7 +16,7 @@ void set_silence_timeout(Duration timeout);
 // The options of every Stream: no delay, and keepalive probes. A host that ignores them for silence_timeout() is lost. `address`
 // is the peer's, or that of a listener, whose connections inherit the options. For `buffer_bytes`, see Loop::limit_socket_buffers().
 void set_stream_options(int descriptor, const Endpoint& address, int buffer_bytes);
-// Updates the options of a connection from an older process.
+// Updates the buffer limit of a connection from an older process. Its owner knows which timeouts apply: see clear_tcp_limits().
 void renew_stream_options(int descriptor, const Endpoint& remote, int buffer_bytes);
 
 // A service's own timeouts.
@@ -29,8 +29,10 @@ struct TcpLimits {
 // for that time (tcp(7)). A peer on a loopback address is left alone: its packets are not lost, but the timeout would also end it
 // for reading slowly. No system call without limits.
 void limit_tcp(int descriptor, const Endpoint& remote, const TcpLimits& limits);
-// Undoes limit_tcp().
+// Undoes limit_tcp(), and applies the current silence_timeout().
 void clear_tcp_limits(int descriptor, const Endpoint& remote);
+// Whether limit_tcp() was applied, judged from the socket's options. For a connection from a release that does not report it.
+[[nodiscard]] bool seems_limited(int descriptor, const Endpoint& remote);
 // Integer options of IPPROTO_TCP. An option that the kernel lacks reads as 0, and setting it has no effect.
 [[nodiscard]] int tcp_option(int descriptor, int option);
 void set_tcp_option(int descriptor, int option, std::int64_t value);

@@ -388,6 +388,7 @@ void Connection::fill_state(ConnectionState& state) const {
   state.destination = destination_;
   state.instance = instance_;
   state.pinned = pinned_;
+  state.has_tcp_limits = has_tcp_limits_;
   if (frontend_.port != 0) state.frontend = frontend_.to_string();
   if (captured_.port != 0) state.captured = captured_.to_string();
   if (container_ip_) state.container_ip = container_ip_->to_string();
@@ -426,12 +427,17 @@ void Connection::take_state(const ConnectionState& before, const net::Endpoint& 
 
 void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> client) {
   take_state(before, client->remote());
+  net::clear_tcp_limits(client->descriptor(), client->remote());
   if (before.from_elsewhere && direction_ == Direction::Outbound) outsider_ = std::make_shared<const Outsider>(before.http->outsider);
   start_http(before.http->port, std::move(client), before.http->early);
 }
 
 void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteStream> destination) {
   take_state(before, source->remote());
+  const auto seems_limited = [](const net::ByteStream& leg) { return net::seems_limited(leg.descriptor(), leg.remote()); };
+  has_tcp_limits_ = before.has_tcp_limits ? *before.has_tcp_limits : seems_limited(*source) || seems_limited(*destination);
+  for (const net::ByteStream* leg : {source.get(), destination.get()})
+    if (!has_tcp_limits_) net::clear_tcp_limits(leg->descriptor(), leg->remote());  // silence_timeout may have changed
   if (pinned_ != model::kAnyInstance && has_port_ranges(*worker_.snapshot(), destination_)) session_ = worker_.sessions().hold(session_key(), pinned_);
   make_relay(std::move(source), std::move(destination), before.relay.idle, before.relay.half_close);
   tally_open();

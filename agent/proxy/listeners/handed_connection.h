@@ -41,7 +41,8 @@ struct HttpState {
   F(22, std::string, listener, "Listener", "the address of its ingress listener; empty: none") \
   F(23, std::string, frontend, "Frontend", "the address that selected the pinned instance; empty: none") \
   F(24, std::string, container_ip, "ContainerIP", "of its client; empty: that is in no container", kOmitEmpty) \
-  F(25, std::string, captured, "Captured", "the registered address that selected the pinned instance; empty: none", kOmitEmpty)
+  F(25, std::string, captured, "Captured", "the registered address that selected the pinned instance; empty: none", kOmitEmpty) \
+  F(26, std::optional<bool>, has_tcp_limits, "HasTCPLimits", "its service's timeouts replace silence_timeout; none: unknown", kOmitEmpty)
 struct ConnectionState {
   MESH_MESSAGE(ConnectionState, MESH_CONNECTION_STATE_FIELDS)
 };

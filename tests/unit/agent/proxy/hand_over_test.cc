@@ -1,5 +1,9 @@
 // Connections that go on in the proxy of another process. Here both are in one, which makes no difference to them.
+#include <netinet/tcp.h>
+
 #include "agent/proxy/listeners/handed_connection.h"
+#include "base/silence.h"
+#include "net/socket/tcp_limits.h"
 #include "tests/unit/agent/proxy/proxy_fixture.h"
 
 namespace mesh::proxy::hand_over_test {
@@ -85,6 +89,42 @@ TEST_CASE("a stream on a reused connection survives a restart of either agent at
     EXPECT_EQ(caller.seen.received, "response");
     REQUIRE(two.until([&] { return successor.host.metric("meshd_proxy_closed_total", {"CONNECTED"}) == 1; }));
     REQUIRE(two.until([&] { return other.metric("meshd_proxy_closed_total", {"CONNECTED"}) == 2 && other.metric("meshd_proxy_pooled_connections") == 0; }));
+  }
+}
+
+TEST_CASE("a connection that is handed over takes the new silence_timeout, unless its service has timeouts") {
+  const net::Endpoint other_host = *net::Endpoint::parse("10.0.0.2:8303");
+  for (const bool released : {false, true}) {
+    for (const Duration keepalive : {Duration(), Duration(seconds(7))}) {
+      TwoHosts two;
+      LocalInstances instances = *two.b.next.instances;
+      instances.begin()->second.timeouts.tcp_keepalive = keepalive;
+      two.b.next.instances = std::make_shared<const LocalInstances>(std::move(instances));
+      two.b.publish();
+      CallingProgram caller(two.loop, two.a.mesh_address());
+      caller.write("question");
+      REQUIRE(two.until([&] { return two.program.received() == "question"; }));
+      auto handed = handed_over_by(two.b);
+      REQUIRE_EQ(handed.size(), 1U);
+      // The options that the socket would have if its peer were not on loopback.
+      const int socket = handed[0].source.get();
+      handed[0].state.relay.source.remote = other_host.to_string();
+      net::set_stream_options(socket, other_host, 0);
+      net::limit_tcp(socket, other_host, {.keepalive = keepalive});
+      EXPECT(handed[0].state.has_tcp_limits == (keepalive != Duration()));
+      if (released) handed[0].state.has_tcp_limits.reset();
+
+      net::set_silence_timeout(minutes(5));
+      Host successor(two.loop, two.pool, two.authority, 32);
+      successor.proxy->take_over(std::move(handed));
+      successor.next = two.b.next;
+      successor.ids = two.b.ids;
+      successor.publish();
+      caller.write("!");
+      EXPECT(two.until([&] { return two.program.received() == "question!"; }));
+      EXPECT_EQ(net::tcp_option(socket, TCP_KEEPINTVL), keepalive == Duration() ? 30 : 7);
+      net::set_silence_timeout(kSilenceTimeout);
+    }
   }
 }
 

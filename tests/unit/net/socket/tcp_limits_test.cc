@@ -48,16 +48,19 @@ TEST_CASE("another host is probed for silence_timeout, unless the service has it
   }
 }
 
-TEST_CASE("a pooled or inherited connection gets the default probes, and keeps a service's own") {
+TEST_CASE("a service's timeouts are recognized on a socket, and can be cleared") {
   const Endpoint remote = *Endpoint::parse(kRemote);
   const UniqueFd own = socket_to(kRemote, {.user_timeout = minutes(5), .keepalive = seconds(60)});
-  renew_stream_options(own.get(), remote, 0);
-  EXPECT_EQ(options_of(own), (Options{60, 60, 300'000}));
+  EXPECT(seems_limited(own.get(), remote));
+  EXPECT(seems_limited(socket_to(kRemote, {.keepalive = seconds(15)}).get(), remote));
   clear_tcp_limits(own.get(), remote);
   EXPECT_EQ(options_of(own), (Options{15, 3, 0}));
-  const UniqueFd older = socket_to(kRemote, {.keepalive = seconds(60)});
-  renew_stream_options(older.get(), remote, 0);
-  EXPECT_EQ(options_of(older), (Options{15, 3, 0}));
+  const UniqueFd older = socket_to(kRemote, {.keepalive = seconds(60)});  // the default of 0.3.0
+  EXPECT_FALSE(seems_limited(older.get(), remote));
+  for (const Duration timeout : {kSilenceTimeoutMin, Duration(minutes(5)), kSilenceTimeoutMax, kSilenceTimeout}) {
+    set_silence_timeout(timeout);
+    EXPECT_FALSE(seems_limited(socket_to(kRemote).get(), remote));
+  }
 }
 
 TEST_CASE("unsent data is bounded everywhere, and the receive buffer only on loopback") {
