@@ -4,32 +4,25 @@
 namespace mesh::agent {
 
 RelayTarget::RelayTarget(ApiParts& parts, AuditLog audit, bool enabled)
-    : parts_(parts), audit_(audit), enabled_(enabled), reopen_(parts.loop, [this] { listen(); }) {}
+    : parts_(parts),
+      audit_(audit),
+      enabled_(enabled),
+      stream_(parts.loop, parts.servers.channel(),
+              [this](ByteView message, const RelayStream::Reply& reply) { on_message(message, reply); }) {}
 
-// After the agent has lost its server, the stream may be on a dead connection too.
 void RelayTarget::on_view(AgentViewPtr view) {
-  if (view->connected && (view_ == nullptr || !view_->connected)) reopen_.start_after({});
   view_ = std::move(view);
+  stream_.update(view_->connected);
 }
 
-void RelayTarget::listen() {
-  if (view_->connected) stream_ = parts_.servers.channel().open({model::kRelayListenPath}, {}, *this);
-}
-
-void RelayTarget::on_end(Status status) {
-  const bool transient = status.ok() || status.error().code == Code::Unavailable;
-  reopen_.start_after(transient ? seconds(1) : seconds(10));
-  stream_.reset();
-}
-
-void RelayTarget::on_message(ByteView message) {
+void RelayTarget::on_message(ByteView message, const RelayStream::Reply& reply) {
   const auto request = decode<model::RelayRequest>(message);
   if (!request.ok()) return;
-  if (const Status started = serve(*request); !started.ok())
-    respond(*request, error_response(started.error()));
+  if (const Status started = serve(*request, reply); !started.ok())
+    respond(*request, error_response(started.error()), reply);
 }
 
-Status RelayTarget::serve(const model::RelayRequest& request) {
+Status RelayTarget::serve(const model::RelayRequest& request, const RelayStream::Reply& reply) {
   net::HttpRequest http{.method = request.post ? net::HttpMethod::Post : net::HttpMethod::Get,
                         .method_text = request.post ? "POST" : "GET",
                         .target = request.target};
@@ -52,11 +45,11 @@ Status RelayTarget::serve(const model::RelayRequest& request) {
   auto audited = std::make_unique<net::HttpExchange>(nullptr);
   if (!is_tap || !request.resume) audit_.follow(&route, http, target, caller, view_.get(), *audited);
   auto exchange = std::make_unique<net::HttpExchange>(nullptr);
-  exchange->set_on_answer([this, request, log = std::move(audited),
-                           stream = std::weak_ptr(stream_)](const net::HttpResponse& response) {
-    log->reply(response);
-    if (!stream.expired()) respond(request, response);
-  });
+  exchange->set_on_answer(
+      [this, request, log = std::move(audited), reply](const net::HttpResponse& response) {
+        log->reply(response);
+        if (reply.is_open()) respond(request, response, reply);
+      });
   auto call = std::make_unique<Call>(parts_, std::move(http), std::move(target), std::move(caller), view_,
                                      std::move(exchange));
 
@@ -85,24 +78,24 @@ Status RelayTarget::serve(const model::RelayRequest& request) {
   else if (request.resume)
     poll_tap(*call, request.tap);
   else
-    start_tap(route, std::move(call), request.tap);
+    start_tap(route, std::move(call), request.tap, reply);
   return {};
 }
 
-void RelayTarget::start_tap(const Route& route, std::unique_ptr<Call> call, const std::string& id) {
+void RelayTarget::start_tap(const Route& route, std::unique_ptr<Call> call, const std::string& id,
+                            const RelayStream::Reply& reply) {
   const bool is_log = route.path == kLogRoute;
   if (is_log && taps_.size() >= kRelayedStreamsMax)
     return call->fail(error(Code::Overloaded, "too many streams are open on this node; close one first"));
   const auto open = is_log ? open_log : open_tap;
-  open(std::move(call),
-       [this, id, stream = std::weak_ptr(stream_)](
-           std::unique_ptr<Call> opened, const LineStream::Options& options, LineStream::Next next) {
-         if (stream.expired()) return;
-         auto idle = std::make_unique<net::Timer>(parts_.loop, [this, id] { taps_.erase(taps_.find(id)); });
-         idle->start_after(kRelayedTapIdleMax);
-         taps_.emplace(id, RelayedTap{std::move(next), options, std::move(idle)});
-         opened->ok();
-       });
+  open(std::move(call), [this, id, reply](std::unique_ptr<Call> opened, const LineStream::Options& options,
+                                          LineStream::Next next) {
+    if (!reply.is_open()) return;
+    auto idle = std::make_unique<net::Timer>(parts_.loop, [this, id] { taps_.erase(taps_.find(id)); });
+    idle->start_after(kRelayedTapIdleMax);
+    taps_.emplace(id, RelayedTap{std::move(next), options, std::move(idle)});
+    opened->ok();
+  });
 }
 
 void RelayTarget::poll_tap(Call& call, const std::string& id) {
@@ -122,14 +115,16 @@ void RelayTarget::poll_tap(Call& call, const std::string& id) {
   call.reply(std::move(response));
 }
 
-void RelayTarget::respond(const model::RelayRequest& request, const net::HttpResponse& response) {
+void RelayTarget::respond(const model::RelayRequest& request, const net::HttpResponse& response,
+                          const RelayStream::Reply& reply) {
   if (response.body.size() > model::kRelayBodyBytesMax)
     return respond(
-        request, error_response(error(Code::Overloaded, "the response is too large to relay; add a filter")));
+        request, error_response(error(Code::Overloaded, "the response is too large to relay; add a filter")),
+        reply);
   const model::RelayResponse message{request.id, static_cast<std::uint32_t>(response.status),
                                      std::string(response.headers.get("X-Mesh-Error").value_or("")),
                                      response.body, taps_.contains(request.tap)};
-  stream_->send(std::make_shared<const Bytes>(encode(message)));
+  reply.send(encode(message));
 }
 
 }  // namespace mesh::agent

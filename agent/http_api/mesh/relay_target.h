@@ -4,6 +4,7 @@
 
 #include "agent/http_api/audit.h"
 #include "agent/http_api/line_stream.h"
+#include "agent/http_api/mesh/relay_stream.h"
 #include "model/rpc/relay.h"
 
 namespace mesh::agent {
@@ -11,7 +12,7 @@ namespace mesh::agent {
 inline constexpr Duration kRelayedTapIdleMax = seconds(5);
 inline constexpr std::size_t kRelayedStreamsMax = 32;  // a log is rejected if as many taps and logs are open
 
-class RelayTarget final : net::RpcStreamObserver {
+class RelayTarget final {
  public:
   // A disabled target still listens, so that callers learn how to enable it.
   RelayTarget(ApiParts& parts, AuditLog audit, bool enabled);
@@ -27,21 +28,20 @@ class RelayTarget final : net::RpcStreamObserver {
     bool more = true;
   };
 
-  void listen();
-  void on_message(ByteView message) override;
-  void on_end(Status status) override;
-  [[nodiscard]] Status serve(const model::RelayRequest& request);
-  void start_tap(const Route& route, std::unique_ptr<Call> call, const std::string& id);
+  void on_message(ByteView message, const RelayStream::Reply& reply);
+  [[nodiscard]] Status serve(const model::RelayRequest& request, const RelayStream::Reply& reply);
+  void start_tap(const Route& route, std::unique_ptr<Call> call, const std::string& id,
+                 const RelayStream::Reply& reply);
   void poll_tap(Call& call, const std::string& id);
-  void respond(const model::RelayRequest& request, const net::HttpResponse& response);
+  void respond(const model::RelayRequest& request, const net::HttpResponse& response,
+               const RelayStream::Reply& reply);
 
   ApiParts& parts_;
   AuditLog audit_;
   bool enabled_;
   AgentViewPtr view_;
   std::map<std::string, RelayedTap> taps_;  // and logs; the proxy limits the number of taps
-  std::shared_ptr<net::RpcStream> stream_;  // completions hold it weakly, because IDs belong to one stream
-  net::Timer reopen_;
+  RelayStream stream_;
 };
 
 }  // namespace mesh::agent
