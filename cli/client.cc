@@ -267,6 +267,7 @@ std::unique_ptr<net::Http1Call> Client::start(net::HttpMethod method, std::strin
   if (!token_.empty()) request.headers.add("X-Consul-Token", token_);
   net::HttpCallOptions options{.to = agent_, .deadline = loop_->now() + timeout, .body_bytes_max = kAnswerBytesMax, .tls = tls_, .on_body = std::move(on_body)};
   options.proxy = proxy_;
+  options.on_head = [this](const net::HttpResponse&) { has_headers_ = true; };
   if (is_fallback_ && !identified_at_) options.to = default_socket();
   if (auto* url = std::get_if<net::HttpUrl>(&options.to)) url->target = request.target;
   return http_->send(std::move(request), std::move(options), [this, next = std::move(done)](Result<net::HttpResponse> response) mutable {
@@ -285,14 +286,19 @@ Result<net::HttpResponse> Client::send(net::HttpMethod method, std::string_view 
     return std::move(identified).error();
   }
   std::optional<Result<net::HttpResponse>> answer;
+  has_headers_ = false;
+  const bool streams = on_body != nullptr;
   const auto call = start(method, path, std::move(body), timeout_, std::move(on_body),
                           [&answer](Result<net::HttpResponse> result) { answer = std::move(result); });
   loop_->run_until([&answer] { return answer.has_value(); }, timeout_ + seconds(1));
   answered_ = answer && answer->ok();
   last_status_ = answered_ ? (*answer)->status : 0;
   if (method == net::HttpMethod::Get) ++reads_, last_read_ = path, last_index_ = answered_ ? (*answer)->headers.get("X-Consul-Index").value_or("") : "";
-  if (!answer) return slow();
-  if (!answer->ok() && answer->error().code == Code::Timeout) return slow();
+  const bool timed_out = !answer || (!answer->ok() && answer->error().code == Code::Timeout);
+  if (timed_out && has_headers_)
+    return error(Code::Timeout, "the time limit of {} ended the {}; use a longer --timeout to receive more", format_duration(timeout_),
+                 streams ? "stream" : "response");
+  if (timed_out) return slow();
   if (!answer->ok()) return unreachable(answer->error());
   return std::move(*answer);
 }

@@ -132,6 +132,7 @@ class Client {
   bool is_fallback_;                       // agent_ is kDefaultAddress, and the user did not choose it
   std::optional<MonoTime> identified_at_;  // when meshd last identified itself there
   bool answered_ = false;
+  bool has_headers_ = false;  // of a response, since send() began
   int last_status_ = 0;
   std::string error_body_;
   std::string last_read_;  // path of the last GET

@@ -194,7 +194,7 @@ class Drains(Shop):
         with ThreadPoolExecutor() as pool:
             logs = pool.submit(ctl, self.a, "logs", "--node", "host-b", "--timeout", "3s", status=6)
             eventually("the stream ends", lambda: provoke() and logs.done())
-        shows(logs.result(), "request refused", "host-b")
+        shows(logs.result(), "request refused", "host-b", "the time limit of 3s ended the stream")
         ctl(self.c, "logs", "--node", "host-b", status=4)
 
     def tap(self, host, *words):
