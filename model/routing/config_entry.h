@@ -356,7 +356,8 @@ struct ProxyConfig {
   F(180, std::optional<OidcClient>, oidc, "OIDC", "for browser login", kOmitEmpty, kSecuritySince<4>, only_in(ConfigKind::JwtProvider)) \
   F(185, std::optional<bool>, preserve_client_ip, "PreserveClientIP", "applications see the addresses of their clients", kOmitEmpty, kSecuritySince<5>, only_in(ConfigKind::ServiceDefaults, ConfigKind::ProxyDefaults)) \
   F(190, std::uint64_t, max_request_bytes, "MaxRequestBytes", "limit on request bodies at each instance; 0: none", kOmitEmpty, kSecuritySince<5>, only_in(ConfigKind::ServiceDefaults)) \
-  F(191, std::optional<RouteContract>, openapi, "OpenAPI", "validates requests at each instance", kOmitEmpty, kSecuritySince<5>, only_in(ConfigKind::ServiceDefaults))
+  F(191, std::optional<RouteContract>, openapi, "OpenAPI", "validates requests at each instance", kOmitEmpty, kSecuritySince<5>, only_in(ConfigKind::ServiceDefaults)) \
+  F(200, bool, single_use_connections, "SingleUseConnections", "each request gets its own connection to the application", kOmitEmpty, kSecuritySince<6>, only_in(ConfigKind::ServiceDefaults))
 struct ConfigEntry {
   MESH_VERSIONED_MESSAGE(ConfigEntry, MESH_CONFIG_ENTRY_FIELDS)
 };

@@ -89,7 +89,7 @@ std::unique_ptr<HttpStream> ClientCore::request(const HttpRequest& asked, bool e
   left = framing.content_length.value_or(0);
   chunked = !ends && !framing.content_length;
   framing.chunked = chunked;
-  if (!options.keep_alive) framing.connection = Http1Framing::Connection::Close;
+  if (!options.keep_alive && asked.upgrade.empty()) framing.connection = Http1Framing::Connection::Close;
   framing.upgrade = asked.upgrade;
   framing.te = asked.headers.get("te").has_value();
   upgrading = !asked.upgrade.empty();

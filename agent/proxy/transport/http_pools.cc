@@ -19,6 +19,7 @@ using model::ReasonCode;
 namespace {
 
 constexpr Duration kForgetEvery = seconds(30);
+constexpr std::size_t kDedicatedSweepEvery = 1024;
 constexpr Duration kAgentSpreadPause = seconds(1);
 constexpr std::size_t kApplicationHighMarkBytes = 64 * 1024;
 constexpr std::uint32_t kApplicationWindowBytes = 64 * 1024;  // at first; unlike an agent's, it cannot be reduced later
@@ -60,7 +61,7 @@ net::HttpPoolOptions dedicate(net::HttpPoolOptions options, bool sequential) {
   options.spread_max = 0;
   options.http2.parking = nullptr;
   options.http2.reset_limit = net::Http2ResetLimit::None;
-  options.http1.reuse_after_error = true;
+  options.http1.keep_alive = options.http1.reuse_after_error = true;
   options.connections_max = sequential ? 1 : kCallersOwnConnectionsMax;
   options.http1.reuse_after_early_response = true;  // a challenge precedes the end of an upload
   return options;
@@ -111,6 +112,7 @@ net::HttpPoolOptions HttpPools::program_options(const LocalInstance& instance, s
   options.http2 = http2_options_for(HttpPeer::Application);
   options.http2.stream_window_bytes = kApplicationWindowBytes;
   options.http1.reuse_after_error = false;
+  options.http1.keep_alive = !instance.single_use_connections;
   options.http2.to_application = true;
   options.http2.reset_limit = protocol == model::Protocol::Grpc ? net::Http2ResetLimit::Rate : net::Http2ResetLimit::RateAndRatio;
   // Web servers close idle HTTP/2 connections as early as HTTP/1.1 ones, and a request can cross that.
@@ -245,6 +247,8 @@ std::string HttpPools::location_of(const AgentCall& call) const {
 }
 
 std::shared_ptr<HttpPools::Agent> HttpPools::dedicated_program(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const ClientIp& client, bool sequential, const std::function<void()>& on_closed) {
+  // With single-use connections, each request leaves an entry behind.
+  if (dedicated_.size() % kDedicatedSweepEvery == 0) std::erase_if(dedicated_, [](const auto& agent) { return agent.use_count() == 1 && !agent->pool; });
   const auto added = dedicated_.emplace_back(std::make_shared<Agent>());
   added->pool = make_program_pool(instance, port, greeting, client, dedicate(program_options(instance, port), sequential), on_closed);
   stay_active();

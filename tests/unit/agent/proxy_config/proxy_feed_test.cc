@@ -454,11 +454,13 @@ TEST_CASE("rate limits and the authorizer of a service reach the hosts that run 
   defaults.modify_index = 12;
   defaults.rate_limits.instance_level.requests_per_second = 7;
   defaults.max_request_bytes = 9;
+  defaults.single_use_connections = true;
   defaults.envoy_extensions.emplace_back().arguments.config.http_service.emplace().target.uri = "localhost:9000";
   world.apply({row_of(defaults)});
   const auto before = world.update();
   EXPECT(proxy::find_instance(*before, "db-1")->has_authorizer);
   EXPECT(proxy::find_instance(*before, "db-1")->has_filters);
+  EXPECT(proxy::find_instance(*before, "db-1")->single_use_connections);
   EXPECT_EQ((*before->service_filters->find("db"))->acts->max_request_bytes, 9u);
   EXPECT_EQ((*before->authorizers->find("db"))->http_service->target.uri, "localhost:9000");
   EXPECT(proxy::find_instance(*before, "db-1")->has_request_limits);

@@ -162,6 +162,11 @@ TEST_CASE("a default for preserve_client_ip is rejected while a level-4 agent is
   EXPECT(cluster.write(global).find("PreserveClientIP in") != std::string::npos);
 }
 
+TEST_CASE("single-use connections need level 6") {
+  const ConfigEntry entry{.kind = ConfigKind::ServiceDefaults, .name = "a", .single_use_connections = true};
+  EXPECT_EQ(entry_level(entry, ConfigEntry::table()), 6U);
+}
+
 TEST_CASE("a discovery URL and logout parameters are rejected while a level-4 agent is a member") {
   Cluster cluster(ConfigEntry::table());
   REQUIRE_EQ(cluster.join(4), "");
