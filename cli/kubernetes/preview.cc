@@ -113,10 +113,20 @@ class NamespacePreview {
     return (ns == name_ || labelled_.contains(ns)) && !has_opted_out(pod) && !uses_host_network(pod);
   }
 
+  [[nodiscard]] bool closes(const JsonValue& pod, std::int64_t port) const {
+    return port != 0 && is_in_mesh(pod) &&
+           !mentions(pod.string_at({"metadata", "annotations", "mesh.open-ports"}), std::to_string(port));
+  }
+
+  // Null if it is no pod of this namespace.
+  [[nodiscard]] const JsonValue* pod_behind(const JsonValue& endpoint) const {
+    const auto pod =
+        pods_by_address_.find(std::string(endpoint.at("addresses").item(0).string().value_or("")));
+    return pod == pods_by_address_.end() ? nullptr : pod->second;
+  }
+
   void add(const std::string& caller, const std::string& target, const JsonValue& pod, std::int64_t port) {
-    if (port != 0 && is_in_mesh(pod) &&
-        !mentions(pod.string_at({"metadata", "annotations", "mesh.open-ports"}), std::to_string(port)))
-      out_.refused.insert({caller, target, port});
+    if (closes(pod, port)) out_.refused.insert({caller, target, port});
   }
 
   // `wanted` is the number or name of the Service's port, or null for all.
@@ -141,11 +151,8 @@ class NamespacePreview {
 
   void add_endpoints(const std::string& caller, const std::string& target, const JsonValue& slice,
                      std::int64_t port) {
-    for (const JsonValue& endpoint : slice.at("endpoints").items()) {
-      const auto pod =
-          pods_by_address_.find(std::string(endpoint.at("addresses").item(0).string().value_or("")));
-      if (pod != pods_by_address_.end()) add(caller, target, *pod->second, port);
-    }
+    for (const JsonValue& endpoint : slice.at("endpoints").items())
+      if (const JsonValue* pod = pod_behind(endpoint)) add(caller, target, *pod, port);
   }
 
   // A reference to a Service by `namespace`, `name` and `port`.
@@ -164,6 +171,26 @@ class NamespacePreview {
     if (type == "LoadBalancer" || type == "NodePort") add_service(type, object_name(service));
     if (!service.at({"spec", "externalIPs"}).items().empty())
       add_service("external IP", object_name(service));
+    if (service.string_at({"spec", "clusterIP"}) != "None") check_split(object_name(service));
+  }
+
+  // Calls through the mesh never fall back to an endpoint outside it.
+  void check_split(const std::string& name) {
+    std::set<std::string_view> inside;  // names of ports
+    std::set<std::string_view> outside;
+    for (const JsonValue* slice : slices_[name])
+      for (const JsonValue& port : slice->at("ports").items())
+        for (const JsonValue& endpoint : slice->at("endpoints").items()) {
+          if (!is_tcp_port(port) || endpoint.at({"conditions", "ready"}).boolean() == false) continue;
+          const JsonValue* pod = pod_behind(endpoint);
+          const bool is_inside = pod != nullptr && closes(*pod, port.at("port").integer().value_or(0));
+          (is_inside ? inside : outside).insert(port.view_at("name"));
+        }
+    if (std::ranges::any_of(inside, [&](std::string_view port) { return outside.contains(port); }))
+      out_.warnings.insert(fmt::format(
+          "Service {} would have ready endpoints inside and outside the mesh, and callers in the mesh would "
+          "reach only the former; give its pods the same mesh.enabled and mesh.open-ports",
+          name));
   }
 
   void check_references(const JsonValue& object) {

@@ -151,11 +151,15 @@ class FrontendBuilder {
         if (cluster_ip.empty() || (external && port.node_port == 0 && service.external_ips.empty())) continue;
         proxy::Frontend frontend{
             .name = "Service " + key, .sticky = service.sticky, .routed = service.routed};
-        for (const ServiceTarget* target : choose(service, targets, port.number, ipv6, external))
+        bool skips = false;
+        for (const ServiceTarget* target : choose(service, targets, port.number, ipv6, external)) {
           if (is_protected(*target)) frontend.backends.push_back(backend_of(*target->pod, target->port));
+          skips = skips || (!is_protected(*target) && target->endpoint.ready);
+        }
         // kube-proxy then reaches the endpoints outside the mesh, or refuses the connection. The agent could
         // only accept and reset it, which looks like an open port.
         if (frontend.backends.empty()) continue;
+        if (skips) split_services_.insert(key);
         frontend.service = frontend.backends.front().service;
         if (!external) add(cluster_ip, port.number, frontend);
         if (external && port.node_port != 0) add(ipv6 ? "::" : "0.0.0.0", port.node_port, frontend);
@@ -165,7 +169,7 @@ class FrontendBuilder {
     }
   }
 
-  [[nodiscard]] proxy::FrontendTable take() { return std::move(table_); }
+  [[nodiscard]] Frontends take() { return {std::move(table_), std::move(split_services_)}; }
 
  private:
   // The first frontend keeps an address.
@@ -201,6 +205,7 @@ class FrontendBuilder {
   const std::string& node_;
   std::string zone_;
   proxy::FrontendTable table_;
+  std::set<std::string> split_services_;
 };
 
 }  // namespace
@@ -214,8 +219,8 @@ ServiceTargets find_targets(const Cluster& cluster, std::vector<PlannedPod>& pod
   return selected;
 }
 
-proxy::FrontendTable make_frontends(const Cluster& cluster, const std::vector<PlannedPod>& pods,
-                                    const ServiceTargets& targets, const std::string& node) {
+Frontends make_frontends(const Cluster& cluster, const std::vector<PlannedPod>& pods,
+                         const ServiceTargets& targets, const std::string& node) {
   FrontendBuilder builder(cluster, node);
   // The address of a pod that is being deleted may belong to another one already.
   for (const bool deleting : {false, true})

@@ -44,8 +44,14 @@ using ServiceTargets = std::map<std::string, std::vector<ServiceTarget>>;  // by
 
 // Also sets the pods' target_ports. The result points into `pods`.
 [[nodiscard]] ServiceTargets find_targets(const Cluster& cluster, std::vector<PlannedPod>& pods);
+
+struct Frontends {
+  proxy::FrontendTable table;
+  // The Services whose calls through the mesh skip an endpoint that kube-proxy would use.
+  std::set<std::string> split_services;
+};
 // As `node` sees them. Call this once the pods have their containers.
-[[nodiscard]] proxy::FrontendTable make_frontends(const Cluster& cluster, const std::vector<PlannedPod>& pods,
-                                                  const ServiceTargets& targets, const std::string& node);
+[[nodiscard]] Frontends make_frontends(const Cluster& cluster, const std::vector<PlannedPod>& pods,
+                                       const ServiceTargets& targets, const std::string& node);
 
 }  // namespace mesh::kubernetes

@@ -6,6 +6,7 @@
 
 #include "agent/containers/firewall.h"
 #include "agent/containers/labels.h"
+#include "agent/doctor/name_list.h"
 #include "daemon/kubernetes/frontends.h"
 #include "net/address.h"
 
@@ -17,6 +18,8 @@ MESH_MESSAGE_TABLE(Plan, MESH_NODE_PLAN_FIELDS)
 namespace {
 
 using agent::containers::Container;
+
+constexpr std::size_t kSplitServicesBytesMax = 2048;
 
 Error invalid_annotation(const MapOf<std::string>::value_type& setting, std::string_view expected) {
   return error(Code::Invalid, "annotation {}: expected {}, got {}", setting.first, expected,
@@ -148,7 +151,10 @@ Plan make_plan(const Cluster& cluster, const cli::PodIdentities& identities, con
       plan.pods[planned.key] = {pod.uid, planned.container, readiness_check(pod),
                                 !pod.ip.empty() && !pod.deleting, pod.account};
   }
-  plan.frontends = make_frontends(cluster, pods, targets, node);
+  Frontends frontends = make_frontends(cluster, pods, targets, node);
+  plan.frontends = std::move(frontends.table);
+  plan.split_services = agent::doctor::abbreviated_names(frontends.split_services);
+  plan.split_services.resize(std::min(plan.split_services.size(), kSplitServicesBytesMax));
   return plan;
 }
 
@@ -159,6 +165,8 @@ Status validate_plan(const Plan& plan, const cli::PodIdentities& identities) {
   for (const auto& [text, frontend] : plan.frontends.by_address)
     if (!net::Address::parse(text).ok() || frontend.service.empty())
       return error(Code::Invalid, "the plan for frontend {:?} is invalid", text.substr(0, 64));
+  if (plan.split_services.size() > kSplitServicesBytesMax)
+    return error(Code::Invalid, "the plan's list of split Services is too long");
   return {};
 }
 

@@ -27,7 +27,8 @@ struct LocalPod {
   F(2, proxy::FrontendTable, frontends, "Frontends", "")                                  \
   F(3, MapOf<std::string>, namespaces, "Namespaces", "as in Cluster")                     \
   F(4, MapOf<Pod>, opted_out, "OptedOut", "the UID and account of the node's other pods") \
-  F(15, MapOf<bool>, counted, "Counted", "as in Cluster")
+  F(15, MapOf<bool>, counted, "Counted", "as in Cluster")                                 \
+  F(16, std::string, split_services, "SplitServices", "the first names of Frontends::split_services")
 struct Plan {
   MESH_MESSAGE(Plan, MESH_NODE_PLAN_FIELDS)
 };

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "agent/doctor/finding.h"
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
@@ -35,6 +36,14 @@ steer::ClientHookDirs client_hook_dirs(const Pods::Options& options) {
   return dirs;
 }
 
+model::Finding split_services_finding(const std::string& names) {
+  return agent::doctor::warning(
+      {"containers", "Services"},
+      "callers in the mesh reach only the pods in the mesh, although other endpoints are ready: " + names,
+      "give all pods of a Service the same mesh.enabled and mesh.open-ports, or select them with separate "
+      "Services");
+}
+
 std::vector<Sandbox> cached_sandboxes(const std::string& cache_dir) {
   std::vector<Sandbox> all;
   for (const std::filesystem::path& path : files_in(cache_dir + "/results")) {
@@ -58,6 +67,7 @@ void Pods::set_plan(Plan plan) {
     if (pod.runs && !pods_.contains(key)) next_search_ = {};
   namespaces_ = std::move(plan.namespaces);
   counted_ = std::move(plan.counted);
+  split_services_ = std::move(plan.split_services);
   opted_out_ = std::move(plan.opted_out);
   pods_ = std::move(plan.pods);
   if (!options_.all_listeners)
@@ -133,6 +143,7 @@ void Pods::collect(netns::Inventory& inventory) {
   }
   inventory.frontends = frontends_;
   inventory.state.findings = findings_;
+  if (!split_services_.empty()) inventory.state.findings.push_back(split_services_finding(split_services_));
   inventory.poll = true;
   attach_client_hooks(inventory);
 }

@@ -60,6 +60,7 @@ class Pods final : public netns::Runtime {
   const Options& options_;
   MapOf<std::string> namespaces_;
   MapOf<bool> counted_;
+  std::string split_services_;
   MapOf<Pod> opted_out_;
   MapOf<LocalPod> pods_;
   std::shared_ptr<const proxy::FrontendTable> frontends_;

@@ -16,6 +16,7 @@ struct Shop {
   std::string annotations{};
   std::string pod_spec{};
   std::vector<std::string> more{};
+  bool outsider_is_ready = false;
 };
 
 // The Service web maps 80 (http) to 8080, 443 (https) to 8443, and has a UDP port.
@@ -31,8 +32,10 @@ Result<Preview> preview(const Shop& shop, const std::string& name = "shop") {
               R"({"name":"dns","port":53,"protocol":"UDP"}],)" +
                   shop.service_spec + "}"),
        object("EndpointSlice", "shop", "web-1",
-              R"("endpoints":[{"addresses":["10.1.0.2"]},{"addresses":["192.0.2.1"]}],"ports":[)"
-              R"({"name":"http","port":8080},{"name":"https","port":8443},{"name":"dns","port":5353}])",
+              R"("endpoints":[{"addresses":["10.1.0.2"]},{"addresses":["192.0.2.1"],"conditions":{"ready":)" +
+                  fmt::to_string(shop.outsider_is_ready) +
+                  R"(}}],"ports":[)"
+                  R"({"name":"http","port":8080},{"name":"https","port":8443},{"name":"dns","port":5353}])",
               R"("labels":{"kubernetes.io/service-name":"web"})"),
        object("Pod", "shop", "web-a",
               R"("status":{"podIPs":[{"ip":"10.1.0.2"}]},"spec":{)" + shop.pod_spec + "}",
@@ -100,6 +103,17 @@ TEST_CASE("a preview finds pods outside the mesh whose settings name a Service")
   for (const std::string& pod : {caller("joined", "web.shop"), caller("shop", "web"), caller("plain", "web"),
                                  caller("plain", "my-web.shop web.shopping")})
     EXPECT_EQ(with(pod), "");
+}
+
+TEST_CASE("a preview names a Service with ready endpoints inside and outside the mesh") {
+  const auto warnings = [](const Shop& shop) {
+    return fmt::format("{}", fmt::join(preview(shop).value().warnings, "\n"));
+  };
+  EXPECT_EQ(warnings({}), "");
+  EXPECT(warnings({.outsider_is_ready = true}).starts_with("Service web would have ready endpoints inside"));
+  for (const char* annotation : {R"("mesh.enabled":"false")", R"("mesh.open-ports":"8080,8443")"})
+    EXPECT_EQ(warnings({.annotations = annotation, .outsider_is_ready = true}), "");
+  EXPECT_EQ(warnings({.service_spec = R"("clusterIP":"None")", .outsider_is_ready = true}), "");
 }
 
 TEST_CASE("a preview reports what its input lacks") {

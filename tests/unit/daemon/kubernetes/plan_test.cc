@@ -200,10 +200,26 @@ TEST_CASE("a mixed Service uses its pods outside the mesh only if none inside is
   shop.add_service();
   EXPECT(shop.plan().pods.empty());
   EXPECT_EQ(shop.backends(), "bypasses the mesh");
+  EXPECT_EQ(shop.plan().split_services, "");
   shop.add_pod("inside");
   EXPECT_EQ(shop.backends(), "inside.shop:8080");
   shop.cluster.pods["shop/inside"].ready = false;
   EXPECT_EQ(shop.backends(), "bypasses the mesh");
+}
+
+TEST_CASE("a plan names a Service whose mesh callers skip a ready endpoint") {
+  Shop shop;
+  shop.add_pod("a");
+  Pod& other = shop.add_pod("b");
+  shop.add_service();
+  EXPECT_EQ(shop.plan().split_services, "");
+  SUBCASE("a pod that opts out") { other.opted_out = true; }
+  SUBCASE("an open port") { other.settings["mesh.open-ports"] = "8080"; }
+  EXPECT_EQ(shop.plan().split_services, "shop/web");
+  other.ready = false;
+  EXPECT_EQ(shop.plan().split_services, "");
+  shop.add_slice({"10.1.0.1", "192.0.2.1"});
+  EXPECT_EQ(shop.plan().split_services, "shop/web");
 }
 
 TEST_CASE("the objects yield the addresses, conditions and hints that kube-proxy uses") {
