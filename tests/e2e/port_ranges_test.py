@@ -24,6 +24,7 @@ NFTABLES = "nftables" in sys.argv[2:]
 BY_NAME, CAPTURED, DENIED = "daemon", "bin", "sys"  # users on the calling host
 PORTS = {"beam": 7000, "jvm": 7001, "other": 7002}  # "other" is not in the mesh
 ADMIN_PORT = 7003  # of another service in the process of "jvm"
+METRICS_PORT = 7004  # of an open service in the process of "beam"
 USERS = {"beam": "games", "jvm": "man", "other": "lp"}
 # A cgroup namespace gives the agent the same root as the helper's --cgroup-dir.
 SEES_GROUPS = ["unshare", "--cgroup", "sh", "-c", 'mount -t cgroup2 none /sys/fs/cgroup && exec "$@"', "-"]
@@ -142,8 +143,10 @@ class PortRanges:
             services += [{"name": name, "port": PORTS[name], "all_listeners": True,
                           "process": {"user": USERS[name]}} for name in ("beam", "jvm")]
             services.append({"name": "admin", "port": ADMIN_PORT})
-        closed = [{**service, "exposure": "mesh"} for service in services]
-        host.add_service_file("services", json.dumps({"services": closed}))
+        services = [{**service, "exposure": "mesh"} for service in services]
+        if host is self.b:
+            services.append({"name": "metrics", "port": METRICS_PORT})
+        host.add_service_file("services", json.dumps({"services": services}))
 
     def start_vsftpd(self, host):
         command = self.unit.inside([find("vsftpd"), host.host.path("vsftpd.conf")])
@@ -251,10 +254,13 @@ class PortRanges:
                 if row["Check"] == "exposure" and row["Level"] != "ok"]
 
     def closed_listeners(self):
+        listen(self.b, "beam", port=METRICS_PORT, keep="keep")
+        same(call(self.a, self.b_ip, METRICS_PORT), "beam")
         port = listen(self.b, "beam")
         expect(call(self.a, self.b_ip, port, connect_time=0.5) in ("dropped", "refused"), "it was open")
         eventually("it refuses", lambda: call(self.a, self.b_ip, port, connect_time=0.5) == "refused")
         same(call(self.b, self.b_ip, port), "beam")
+        same(call(self.a, self.b_ip, METRICS_PORT), "beam")
         same(self.exposure_errors(self.b), [])
         expect("on its port ranges" in " ".join(self.exposure_errors(self.c)), "no error without BPF")
 
