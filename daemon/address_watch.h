@@ -23,8 +23,8 @@ class AddressWatch {
  public:
   using OnChange = UniqueFunction<void(const net::IpAddress&)>;
 
-  // `configured` is `completed` before complete() filled it in. Without a fixed `bind`, on_change is called
-  // when two consecutive polls find the same replacement, and then repeatedly.
+  // `configured` is `completed` before complete() filled it in. Unless `bind` is a literal address,
+  // on_change is called when two consecutive polls find the same replacement, and then repeatedly.
   AddressWatch(net::Loop& loop, const model::Config& configured, const model::Config& completed,
                OnChange on_change);
 
@@ -33,13 +33,16 @@ class AddressWatch {
  private:
   void poll();
   [[nodiscard]] std::optional<net::IpAddress> replacement() const;
+  [[nodiscard]] std::optional<net::IpAddress> template_replacement() const;
+  [[nodiscard]] bool follows_route() const { return !fixed_ && advertised_ != current_; }
 
   net::IpAddress current_;
   std::optional<net::IpAddress> candidate_;
   std::optional<net::IpAddress> advertised_;  // if it is configured and local, unlike an address behind NAT
   std::optional<net::IpAddress> awaited_;     // advertised but not bound; its interface may come up late
   std::vector<std::string> servers_;          // see route_servers()
-  bool fixed_;
+  model::Config::AddressTemplates templates_;
+  bool fixed_;  // `bind` is set
   OnChange on_change_;
   net::Timer timer_;
 };

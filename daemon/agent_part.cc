@@ -58,14 +58,16 @@ Error not_joined() { return error(Code::Precondition, "this host has not joined 
 Error no_catalog() { return error(Code::Unavailable, "this agent has no catalog yet"); }
 
 // Templates written for Consul read these addresses and the segment key.
-void add_tagged_addresses(model::Node& node, const std::string& wan) {
+void add_tagged_addresses(model::Node& node, const model::Config& config) {
+  if (!config.advertise_ipv4.empty()) node.tagged_addresses.emplace("lan_ipv4", config.advertise_ipv4);
+  if (!config.advertise_ipv6.empty()) node.tagged_addresses.emplace("lan_ipv6", config.advertise_ipv6);
   const auto add = [&node](const std::string& tag, const std::string& address) {
     node.tagged_addresses.emplace(tag, address);
     node.tagged_addresses.emplace(tag + (address.find(':') == std::string::npos ? "_ipv4" : "_ipv6"),
                                   address);
   };
   add("lan", node.address);
-  add("wan", wan.empty() ? node.address : wan);
+  add("wan", config.advertise_wan.empty() ? node.address : config.advertise_wan);
 }
 
 void add_segment_meta(MapOf<std::string>& meta) {
@@ -106,7 +108,7 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   builtin_meta_ = options_.agent.node.meta;
   options_.agent.node.meta.insert(options_.config.meta.begin(), options_.config.meta.end());
   add_segment_meta(options_.agent.node.meta);
-  add_tagged_addresses(options_.agent.node, options_.config.advertise_wan);
+  add_tagged_addresses(options_.agent.node, options_.config);
   rng_ = rng.fork();
   channel_ = connect(loop_);
   agent_ = std::make_unique<agent::Agent>(loop_, *channel_, rng.fork(), options_.agent,

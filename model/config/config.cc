@@ -144,6 +144,8 @@ class Checker {
     address("bind", file.bind);
     address("advertise", file.advertise);
     address("advertise_wan", file.advertise_wan);
+    address("advertise_ipv4", file.advertise_ipv4);
+    address("advertise_ipv6", file.advertise_ipv6);
     silence_timeout(file.silence_timeout);
     address("client", file.client);
     address("addresses.http", file.addresses.http);
@@ -631,6 +633,8 @@ Config effective_config(const ConfigFile& file) {
   take(config.bind, file.bind);
   take(config.advertise, file.advertise);
   take(config.advertise_wan, file.advertise_wan);
+  take(config.advertise_ipv4, file.advertise_ipv4);
+  take(config.advertise_ipv6, file.advertise_ipv6);
   take(config.client, file.client);
   config.addresses = file.addresses;
   config.unix_sockets = file.unix_sockets;
@@ -707,8 +711,12 @@ Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& tex
   find_repeated_services(all, findings);
   if (!findings.empty()) return findings_error(findings);
   MESH_TRY(merged, merge(all));
+  Config::AddressTemplates templates = address_templates_of(merged);
   MESH_TRY_STATUS(resolve_addresses(merged, texts.list_interfaces));
+  std::vector<std::string> unresolved = resolve_dual_stack(merged, texts.list_interfaces);
   Config config = effective_config(merged);
+  config.address_templates = std::move(templates);
+  config.without_effect = std::move(unresolved);
   config.written = std::make_shared<const ConfigFile>(std::move(merged));
   for (const Source& source : all) config.without_effect.insert(config.without_effect.end(), source.without_effect.begin(), source.without_effect.end());
   auto& domains = config.dns.alt_domains;

@@ -278,6 +278,8 @@ struct ConfigTokenPersistence {
   F(147, ConfigSidecars, sidecars, "Sidecars", "Consul Connect sidecars without Envoy") \
   F(150, ConfigPeering, peering, "Peering", "this host's mesh gateway") \
   F(151, std::optional<std::string>, advertise_wan, "AdvertiseWAN", "the node's wan tagged address") \
+  F(152, std::optional<std::string>, advertise_ipv4, "AdvertiseIPv4", "the node's lan_ipv4 tagged address") \
+  F(153, std::optional<std::string>, advertise_ipv6, "AdvertiseIPv6", "the node's lan_ipv6 tagged address") \
   F(170, ConfigLibraryMode, library_mode, "LibraryMode", "identities and routes for applications") \
   F(180, std::optional<Duration>, silence_timeout, "SilenceTimeout", "before a silent host loses its connections and sessions; default 30s") \
   F(190, ListOf<ServiceDefinition>, service_settings, "ServiceSettings", "host settings of applications that register themselves", kReloadable)
@@ -380,6 +382,14 @@ struct Config {
   bool peering_gateway = false;
   std::vector<std::string> peering_advertise{};
   std::string advertise_wan{};  // empty: advertise
+  std::string advertise_ipv4{};  // empty: none, or advertise
+  std::string advertise_ipv6{};  // likewise
+  struct AddressTemplates {  // as written; empty if the setting is not a template
+    std::string bind{};
+    std::string advertise{};
+    friend bool operator==(const AddressTemplates&, const AddressTemplates&) = default;
+  };
+  AddressTemplates address_templates{};
   std::string log_level = "info";
   std::string log_format = "text";
   double log_requests = 0;

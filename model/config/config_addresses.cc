@@ -48,6 +48,8 @@ std::string address_setting_error(std::string_view key, std::string_view value) 
         return fmt::format("{}: {}", key, parsed.error().message);
     } else if (!is_network(word) || word.find('/') != std::string::npos) {
       return fmt::format("{}: \"{}\" is not an IP address", key, word);
+    } else if (key == (word.find(':') == std::string::npos ? "advertise_ipv6" : "advertise_ipv4")) {
+      return fmt::format("{}: \"{}\" is not an IPv{} address", key, word, key.back());
     }
   }
   const std::size_t limit = key == "bind" || key.starts_with("advertise") ? 1 : kListenAddressesMax;
@@ -87,6 +89,29 @@ Status resolve_addresses(ConfigFile& file, ListInterfaces list_interfaces) {
   };
   if (file.dns) MESH_TRY_STATUS(resolve_entries("dns.recursors", file.dns->recursors));
   return resolve_entries("join", file.join);
+}
+
+std::vector<std::string> resolve_dual_stack(ConfigFile& file, ListInterfaces list_interfaces) {
+  std::vector<std::string> warnings;
+  for (const auto& [key, value] : {std::pair("advertise_ipv4", &file.advertise_ipv4),
+                                   std::pair("advertise_ipv6", &file.advertise_ipv6)}) {
+    std::optional<std::string>& setting = *value;
+    if (!setting) continue;
+    const auto addresses = resolve_address_list(key, *setting, list_interfaces);
+    if (addresses.ok()) setting = fmt::format("{}", fmt::join(*addresses, " "));
+    const std::string why = addresses.ok() ? address_setting_error(key, *setting) : addresses.error().message;
+    if (why.empty()) continue;
+    warnings.push_back(why + "; the setting has no effect until the next restart");
+    setting.reset();
+  }
+  return warnings;
+}
+
+Config::AddressTemplates address_templates_of(const ConfigFile& file) {
+  const auto if_template = [](const std::optional<std::string>& value) {
+    return value && is_address_template(*value) ? *value : std::string();
+  };
+  return {.bind = if_template(file.bind), .advertise = if_template(file.advertise)};
 }
 
 }  // namespace mesh::model

@@ -3,6 +3,7 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "model/config/config.h"
 
@@ -19,5 +20,11 @@ void join_address_lists(YamlNode& root);
 
 // Evaluates the templates. Errors: Unavailable if one selects nothing, as it may early in a boot; Invalid.
 [[nodiscard]] Status resolve_addresses(ConfigFile& file, ListInterfaces list_interfaces);
+// The same for advertise_ipv4 and advertise_ipv6. The host works without them, so a template that fails is
+// removed. Returns a warning for each.
+[[nodiscard]] std::vector<std::string> resolve_dual_stack(ConfigFile& file, ListInterfaces list_interfaces);
+
+// Call this before resolve_addresses().
+[[nodiscard]] Config::AddressTemplates address_templates_of(const ConfigFile& file);
 
 }  // namespace mesh::model

@@ -86,6 +86,8 @@ constexpr std::string_view kByInit =
     "create the first server with 'meshctl cluster init' and add more with 'meshctl token join --server'";
 constexpr std::string_view kAlwaysSecure =
     "traffic between hosts is always encrypted, with keys and certificates that the mesh issues";
+constexpr std::string_view kNoGrpcPort =
+    "the agent replaces Envoy; for proxyless gRPC, library_mode.enabled serves xDS on a Unix socket";
 
 // Key prefixes and what replaces them. The first match counts.
 constexpr KeyPair kKeysWithoutEffect[] = {
@@ -96,8 +98,10 @@ constexpr KeyPair kKeysWithoutEffect[] = {
     {"acl.enabled", "ACLs are always enabled; see 'meshctl acl mode'"},
     {"acl.tokens.initial_management", "'meshctl cluster init' prints one"},
     {"acl.tokens.", "the agent authenticates with its certificate"},
-    {"addresses.grpc", "there is no xDS server"},
-    {"auto_", kAlwaysSecure},
+    {"addresses.grpc", kNoGrpcPort},
+    {"auto_reload_config", "run 'meshctl reload' after changing a file"},
+    {"auto_config", "a host joins with a token from 'meshctl token join', and then receives its keys"},
+    {"auto_encrypt", kAlwaysSecure},
     {"bootstrap", kByInit},
     {"config_entries", "write them once with 'meshctl apply'"},
     {"connect", "the mesh is always enabled"},
@@ -107,7 +111,7 @@ constexpr KeyPair kKeysWithoutEffect[] = {
     {"dns_config.", "the agent responds from its own copy of the catalog"},
     {"encrypt", kAlwaysSecure},
     {"performance", "a leader is replaced within a second"},
-    {"ports.grpc", "there is no xDS server"},
+    {"ports.grpc", kNoGrpcPort},
     {"peering", kByPeering},
     {"primary_gateways", kByPeering},
     {"retry_join_wan", kByPeering},
@@ -235,13 +239,15 @@ class ConsulTranslator {
       put(*bind, "bind", bound);
     else if (is_address_template(advertised))
       put(*advertise, "bind", advertised);
-    const ConsulSetting* wan = take("advertise_addr_wan");
-    const std::string ip = addresses_in(wan, "the advertised address").ip;
-    if (ip.empty()) return;
-    if (const std::string why = address_setting_error("advertise_wan", ip); !why.empty())
-      ignore(*wan, why);
-    else
-      put(*wan, "advertise_wan", ip);
+    for (const std::string tag : {"wan", "ipv4", "ipv6"}) {
+      const ConsulSetting* tagged = take("advertise_addr_" + tag);
+      const std::string ip = addresses_in(tagged, "the advertised address").ip;
+      if (ip.empty()) continue;
+      if (const std::string why = address_setting_error("advertise_" + tag, ip); !why.empty())
+        ignore(*tagged, why);
+      else
+        put(*tagged, "advertise_" + tag, ip);
+    }
   }
 
   void join_entries(const ConsulSetting& setting) {

@@ -96,6 +96,17 @@ class AddressChanges:
         self.followed(self.fixed, self.server)
         return "with and without a running agent; the fix works"
 
+    def templates_are_followed(self):
+        for key, address in (("bind", "10.77.0.66"), ("advertise", "10.77.0.67")):
+            self.fixed.kill()
+            self.fixed.configure(key, '{{ GetInterfaceIP "eth0" }}')
+            self.fixed.start("agent")
+            self.fixed.renumber(address)
+            self.followed(self.fixed, self.server)
+            self.call_from(self.fixed)
+            self.fixed.configure(key, None)
+        return "in bind and in advertise"
+
     def advertised_address_is_bound(self):
         def reached_at(address):
             wait_until(address, lambda: self.server.sees(self.agent.name, address), 40, 0.1)
@@ -141,6 +152,7 @@ class AddressChanges:
 
     def steps(self):
         return [self.create_mesh, self.agent_follows, self.only_server_follows, self.fixed_bind_is_reported,
+                self.templates_are_followed,
                 self.advertised_address_is_bound, self.leader_of_three_follows]
 
 

@@ -102,6 +102,35 @@ TEST_CASE("the WAN address is one IP address, under either name") {
   expect_error("advertise_wan: 203.0.113.7 203.0.113.8", "the limit is 1");
 }
 
+TEST_CASE("a second address must have its IP version, and its template cannot stop the agent") {
+  EXPECT_EQ(valid("advertise_ipv6: fd00::5").advertise_ipv6, "fd00::5");
+  EXPECT_EQ(valid(R"(advertise_addr_ipv6 = "fd00::5")").advertise_ipv6, "fd00::5");
+  EXPECT_EQ(valid(R"(advertise_addr_ipv4 = "{{ GetPrivateIP }}")").advertise_ipv4, "10.0.0.5");
+  expect_error("advertise_ipv6: 10.0.0.5", "not an IPv6 address");
+  expect_error("advertise_ipv4: fd00::5", "not an IPv4 address");
+  for (const std::string value : {"10.0.0.5", "{{ GetPrivateIP }}", "{{ GetInterfaceIP `eth9` }}"}) {
+    const Config config = valid("advertise_addr_ipv6 = \"" + value + "\"");
+    EXPECT(config.advertise_ipv6.empty());
+    EXPECT_EQ(config.without_effect.size(), 1U);
+  }
+}
+
+TEST_CASE("the templates of bind and advertise are retained for address changes") {
+  const Config config = valid("bind: '{{ GetPrivateIP }}'\nadvertise: 192.0.2.1");
+  EXPECT_EQ(config.address_templates.bind, "{{ GetPrivateIP }}");
+  EXPECT(config.address_templates.advertise.empty());
+}
+
+TEST_CASE("a key without effect names its own replacement") {
+  for (const auto& [text, hint] : {std::pair("auto_reload_config = true", "meshctl reload"),
+                                   std::pair("auto_config { enabled = true }", "meshctl token join"),
+                                   std::pair("auto_encrypt { tls = true }", "always encrypted"),
+                                   std::pair("ports { grpc = 8502 }", "library_mode.enabled")}) {
+    const std::string warning = valid(std::string("bind_addr = \"10.0.0.5\"\n") + text).without_effect.at(0);
+    EXPECT_EQ(warning.find(hint) == std::string::npos ? warning : hint, hint);
+  }
+}
+
 TEST_CASE("values that Consul starts with are applied or reported") {
   const Config config = valid(R"(Log_Level = "WARNING", alt_domain = ""
     advertise_addr = "{{ GetPublicIP }}"
