@@ -44,14 +44,15 @@ def propagation(site, options):
 
 
 def kill(site, options):
-    site.a.put("/v1/agent/service/register", {"Name": "web", "Port": 80})
+    for host in (site.a, site.b):  # the last instance would get a grace
+        host.put("/v1/agent/service/register", {"Name": "web", "Port": 80})
 
     def once():
-        wait_until("web in DNS", lambda: site.b.addresses("web"), 60)
+        wait_until("web in DNS", lambda: site.b.addresses("web") == 2, 60)
         time.sleep(2)  # the rumor of its return has ended
         began = time.monotonic()
         site.a.daemon.process.kill()
-        wait_until("web is gone from DNS", lambda: not site.b.addresses("web"), 60)
+        wait_until("the instance is gone from DNS", lambda: site.b.addresses("web") == 1, 60)
         took = time.monotonic() - began
         site.a.start()
         return took

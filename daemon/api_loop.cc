@@ -11,6 +11,7 @@
 #include "base/mailbox.h"
 #include "daemon/host_config.h"
 #include "model/kv/kv.h"
+#include "net/host/own_address.h"
 #include "net/host/resolv_conf.h"
 #include "net/host/resolv_source.h"
 #include "net/loop/loop_call.h"
@@ -274,13 +275,12 @@ void ApiLoop::follow_resolv_conf() {
   if (!file.ok()) resolver_versions_.clear();
   const std::string text = net::with_current_nameservers(file.ok() ? *file : "");
   auto recursors = net::recursors_of(text);
-  std::vector<net::Address> host_resolvers;
-  if (recursors.empty()) host_resolvers = net::host_resolvers_of(text);
+  std::vector<net::Address> host_resolvers = net::host_resolvers_of(text);
   std::erase_if(host_resolvers, [this](const net::Address& one) { return !dns::Server::check_recursors({.recursors = {one}}, dns_addresses_).ok(); });
-  // The C library passes over a refusal to the next server, but not over a reverse name from the catalog.
+  // A resolver on this host may have zones and overrides that the servers after it lack.
   std::vector<net::Address> local_resolvers;
-  if (net::lists_agent(text)) local_resolvers = host_resolvers;
-  if (!containers_enabled_) host_resolvers.clear();
+  if (net::lists_agent(text) && !host_resolvers.empty() && net::is_own_address(host_resolvers.front().ip)) local_resolvers = host_resolvers;
+  if (!containers_enabled_ || !recursors.empty()) host_resolvers.clear();
   const bool same_recursors = recursors == forwarder_.recursors;
   if (same_recursors && host_resolvers == forwarder_.host_resolvers && local_resolvers == forwarder_.local_resolvers) return;
   forwarder_.local_resolvers = std::move(local_resolvers);
@@ -315,7 +315,7 @@ void ApiLoop::show_zone() {
 }
 
 std::shared_ptr<const dns::Zone> ApiLoop::make_zone(model::Rights rights, dns::Sources sources) const {
-  return std::make_shared<dns::CatalogZone>(view_->catalog, dns::Viewpoint{std::move(rights), view_->members, view_->made_at, dns_settings_.near},
+  return std::make_shared<dns::CatalogZone>(view_->catalog, dns::Viewpoint{std::move(rights), view_->members, view_->made_at, dns_settings_.near, view_->has_leader()},
                                             std::move(sources));
 }
 

@@ -80,6 +80,8 @@ inline constexpr std::array kReleases = {
   F(kPreserveClientIpLevel, 5, "preserve_client_ip")                                                        \
   F(kDirectServicesLevel, 5, "dialed_directly in a service definition")                                     \
   F(kAllowedServicesLevel, 6, "a member's allowed services can be changed")                                 \
+  F(kAtomicWritesLevel, 6, "a destination's intentions change in one command, and queries have a cas")      \
+  F(kSilenceGraceLevel, 6, "serfHealth marks the first seconds of a silence")                               \
   F(kProtectionLevel, 6, "an intention can close its service's ports")                                      \
   F(kCallerRecordLevel, 6, "the record of callers has direct connections, and states its gaps")
 

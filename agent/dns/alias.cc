@@ -39,6 +39,8 @@ std::optional<OutsideAlias> outside_alias(ByteView reply, const Settings& settin
   return alias && !is_inside(*alias, settings) ? alias : std::nullopt;
 }
 
+bool ends_in_alias(ByteView reply) { return last_alias(reply).has_value(); }
+
 std::optional<OutsideAlias> inside_alias(ByteView reply, const Settings& settings) {
   auto alias = last_alias(reply);
   return alias && is_inside(*alias, settings) ? alias : std::nullopt;

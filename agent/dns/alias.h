@@ -25,4 +25,7 @@ void complete_inside_alias(Bytes& reply, const OutsideAlias& alias, ByteView ans
 // Adds the addresses in what a recursor has answered, as those of the alias itself, as many as fit kUdpPlainMax.
 void add_alias_addresses(Bytes& reply, const OutsideAlias& alias, ByteView answered);
 
+// Whether a reply to a query for addresses has only CNAME records.
+[[nodiscard]] bool ends_in_alias(ByteView reply);
+
 }  // namespace mesh::dns

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/dns/dual_stack.h"
 #include "agent/dns/reverse_index.h"
 #include "base/text/time_text.h"
 #include "model/catalog/discovery.h"
@@ -27,9 +28,8 @@ std::uint16_t main_udp_port(const model::ServiceInstance& instance) {
   return std::ranges::count(ports, instance.port, &model::UdpPort::port) != 0 ? instance.port : ports.front().port;
 }
 
-std::uint16_t weight_of(const model::InstanceView& view) {
-  const model::Weights& weights = view.instance->weights;
-  const std::uint32_t weight = view.status == model::CheckStatus::Warning ? weights.warning : weights.passing;
+std::uint16_t weight_of(const model::Weights& weights, model::CheckStatus status) {
+  const std::uint32_t weight = status == model::CheckStatus::Warning ? weights.warning : weights.passing;
   return static_cast<std::uint16_t>(std::min<std::uint32_t>(weight, 0xffff));
 }
 
@@ -85,7 +85,7 @@ std::vector<model::InstanceView> CatalogZone::listed_instances(const model::Site
   return views;
 }
 
-void CatalogZone::add_queried_instances(const model::PreparedQuery& query, const Asked& asked, std::vector<Instance>& out) const {
+void CatalogZone::add_queried_instances(const model::PreparedQuery& query, const Asked& asked, model::Grace grace, std::vector<Instance>& out) const {
   const model::ServiceQuery& selection = query.selection;
   const model::Rights local = model::query_rights(catalog_, query, viewpoint_.now).value_or(viewpoint_.rights);
   if (const auto origin = agent::near_topic(viewpoint_.members, selection.near, catalog_, local)) require(*origin);
@@ -101,7 +101,7 @@ void CatalogZone::add_queried_instances(const model::PreparedQuery& query, const
       site.rows = &rows_for(site, {{}, model::fold_name(selection.service), {}});
     else if (site.may_read(rights, model::AclResource::Service, selection.service))
       require(model::Topic::service(site.key(selection.service)));
-    add_instances(site, model::select_instances(site, selection, rights), asked, selection.near, out);
+    add_instances(site, model::select_instances(site, selection, rights, grace == model::Grace::Granted ? grace_at(site) : grace), asked, selection.near, out);
     decided = out.size() != before || miss_ != Miss::None;
   }
 }
@@ -110,7 +110,9 @@ std::optional<Duration> CatalogZone::find_instances(const Asked& asked, std::vec
   if (asked.listing == Listing::Query && asked.peer.empty()) {
     const auto query = model::find_query(catalog_, asked.name);
     if (!query.ok()) return std::nullopt;
-    add_queried_instances(*query, asked, out);
+    const std::size_t before = out.size();
+    add_queried_instances(*query, asked, model::Grace::None, out);
+    if (out.size() == before && miss_ == Miss::None) add_queried_instances(*query, asked, model::Grace::Granted, out);
     return parse_go_duration(query->dns.ttl);
   }
   const auto found = model::find_site(catalog_, asked.peer);
@@ -131,19 +133,24 @@ void CatalogZone::add_instances(const model::Site& site, std::span<const model::
   if (near.empty() && viewpoint_.near) near = "_agent";
   if (site.peering != nullptr) near.clear();  // coordinates are local
   out.reserve(out.size() + views.size());
+  const bool has_grace = grace_at(site) == model::Grace::Granted;
   for (const model::InstanceView& view : views) {
     const model::ServicePort* port = asked.port.empty() ? nullptr : find_port(*view.instance, asked.port);
     if (!asked.port.empty() && port == nullptr) continue;
+    const model::CheckStatus status = has_grace ? model::status_with_grace(view) : view.status;
     out.push_back({.node = view.node->name,
                    .node_address = view.node->address,
                    .address = view.instance->address,
                    .port = port != nullptr ? port->port : view.instance->port,
-                   .weight = weight_of(view),
-                   .health = asked.listing == Listing::Query ? Health::Passing : health_of(view.status),
+                   .weight = weight_of(view.instance->weights, status),
+                   .health = asked.listing == Listing::Query ? Health::Passing : health_of(status),
                    .tags = view.instance->tags,
                    .zone = zone_of(*view.node),
                    .distance = near.empty() ? Duration{} : nearness(near).distance_to(view.node->id),
-                   .peer = site.alias()});
+                   .peer = site.alias(),
+                   .silent = status != view.status,
+                   .other_address = other_address_of(*view.instance, *view.node),
+                   .node_other_address = other_address_of(*view.node)});
     if (port == nullptr) out.back().udp_port = main_udp_port(*view.instance);
     if (!translate_address(site, view, out.back())) out.pop_back();
   }
@@ -168,7 +175,7 @@ std::optional<Node> CatalogZone::node(std::string_view name) const {
   const model::Node* node = catalog_.node_by_name(name);
   if (node == nullptr && looked_up_ != nullptr && looked_up_peer_ == nullptr) node = looked_up_->node_by_name(name);
   if (node == nullptr || !may_read(model::AclResource::Node, name)) return std::nullopt;
-  return Node{node->name, node->address, &node->meta};
+  return Node{node->name, node->address, &node->meta, other_address_of(*node)};
 }
 
 std::optional<std::string_view> CatalogZone::mesh_address(std::string_view service) const {

@@ -15,6 +15,7 @@
 #include "agent/state/demand.h"
 #include "model/catalog/catalog.h"
 #include "model/catalog/discovery_sites.h"
+#include "model/catalog/silence_grace.h"
 #include "model/rpc/remote_read.h"
 #include "model/acl/rights.h"
 
@@ -28,6 +29,7 @@ struct Viewpoint {
   agent::MembersPtr members = nullptr;  // for distances
   WallTime now{};
   bool near = false;  // instances have their distances from this host, not only where a query says so
+  bool has_leader = false;  // see model::grace_at()
 };
 
 struct LookupResult {
@@ -67,7 +69,7 @@ class CatalogZone final : public Zone {
   using Names = std::unordered_multimap<std::string_view, std::string>;
   std::optional<Duration> find_instances(const Asked& asked, std::vector<Instance>& out) const;
   [[nodiscard]] std::vector<model::InstanceView> listed_instances(const model::Site& site, const Asked& asked) const;
-  void add_queried_instances(const model::PreparedQuery& query, const Asked& asked, std::vector<Instance>& out) const;
+  void add_queried_instances(const model::PreparedQuery& query, const Asked& asked, model::Grace grace, std::vector<Instance>& out) const;
   void add_instances(const model::Site& site, std::span<const model::InstanceView> views, const Asked& asked,
                      std::string near, std::vector<Instance>& out) const;
   // Substitutes the WAN address if the site's addresses overlap with ours. Returns false if there is none.
@@ -85,6 +87,7 @@ class CatalogZone final : public Zone {
   [[nodiscard]] const model::Catalog& rows_for(const model::Site& site, model::LookupRequest request) const;
 
   [[nodiscard]] bool may_read(model::AclResource resource, std::string_view name) const { return viewpoint_.rights.allows(to_read(resource, name)); }
+  [[nodiscard]] model::Grace grace_at(const model::Site& site) const { return model::grace_at(catalog_, site, viewpoint_.has_leader); }
   [[nodiscard]] const agent::Nearness& nearness(const std::string& near) const;
 
   model::Catalog catalog_;

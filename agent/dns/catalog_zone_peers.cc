@@ -1,5 +1,6 @@
 // The part of CatalogZone that serves the names of peers.
 #include "agent/dns/catalog_zone.h"
+#include "agent/dns/dual_stack.h"
 #include "model/peering/exports.h"
 
 namespace mesh::dns {
@@ -13,6 +14,7 @@ bool is_overlapping(const model::Site& site) {
 
 bool CatalogZone::translate_address(const model::Site& site, const model::InstanceView& view, Instance& out) {
   if (!is_overlapping(site)) return true;
+  out.other_address = out.node_other_address = {};
   out.node_address = model::wan_address(*view.node);
   if (const model::ServiceAddress* wan = model::wan_address(*view.instance)) {
     out.address = wan->address;
@@ -64,7 +66,8 @@ std::optional<Node> CatalogZone::peer_node(std::string_view peer, std::string_vi
     row = rows_for(*site, std::move(request)).node_by_name(name);
   }
   if (row == nullptr) return std::nullopt;
-  return Node{row->name, is_overlapping(*site) ? model::wan_address(*row) : row->address, &row->meta};
+  if (is_overlapping(*site)) return Node{row->name, model::wan_address(*row), &row->meta};
+  return Node{row->name, row->address, &row->meta, other_address_of(*row)};
 }
 
 std::optional<std::string_view> CatalogZone::peer_mesh_address(std::string_view peer,

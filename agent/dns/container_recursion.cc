@@ -2,10 +2,6 @@
 
 #include <algorithm>
 
-#include "net/host/own_address.h"
-#include "net/host/resolv_conf.h"
-#include "net/mesh_range.h"
-
 namespace mesh::dns {
 
 std::shared_ptr<Forwarder> ContainerRecursion::for_namespace(const ContainerNetwork& network) {
@@ -22,27 +18,11 @@ std::shared_ptr<Forwarder> ContainerRecursion::for_namespace(const ContainerNetw
 }
 
 std::shared_ptr<Forwarder> ContainerRecursion::for_host_client(const net::Address& client, bool over_tcp) {
-  if (options_.host_resolvers.empty() || may_be_host_resolver(client, over_tcp)) return nullptr;
+  if (options_.host_resolvers.empty()) return nullptr;
+  if (senders_.identify(options_.host_resolvers, client, over_tcp) != ResolverSenders::Sender::Other)
+    return nullptr;
   host_clients_ = for_namespace({});
   return host_clients_;
-}
-
-// A resolver is recognized by the cgroup of its listening socket. Its user may have changed since it opened
-// that.
-bool ContainerRecursion::may_be_host_resolver(const net::Address& client, bool over_tcp) {
-  return std::ranges::any_of(options_.host_resolvers, [&](const net::Address& resolver) {
-    if (!net::is_own_address(resolver.ip)) return false;
-    if (!sockets_) {
-      auto opened = net::SocketOwner::open();
-      if (!opened.ok()) return true;
-      sockets_ = std::move(*opened);
-    }
-    const net::SocketOwner::Ends ends{client, {net::kMeshDnsAddress, net::kDnsPort}};
-    const auto sender = over_tcp ? sockets_->client_of(ends) : sockets_->sender_of(ends);
-    if (!sender.ok()) return true;
-    const auto server = sockets_->sender_of({resolver, {resolver.ip, 1}});
-    return server.ok() ? server->cgroup_id == sender->cgroup_id : server.error().code != Code::NotFound;
-  });
 }
 
 // Without the agent, these clients would have no cache either. Podman's resolver gives a sibling's address a

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "agent/dns/forwarder.h"
-#include "net/host/socket_owner.h"
+#include "agent/dns/resolver_senders.h"
 
 namespace mesh::dns {
 
@@ -36,14 +36,13 @@ class ContainerRecursion {
   [[nodiscard]] std::shared_ptr<Forwarder> for_host_client(const net::Address& client, bool over_tcp);
 
  private:
-  [[nodiscard]] bool may_be_host_resolver(const net::Address& client, bool over_tcp);
   [[nodiscard]] std::shared_ptr<Forwarder> share(ForwarderOptions options);
 
   net::Loop& loop_;
   Rng rng_;
   MetricRegistry* metrics_;
   ForwarderOptions options_;
-  std::optional<net::SocketOwner> sockets_;
+  ResolverSenders senders_;
   std::vector<std::weak_ptr<Forwarder>> forwarders_;
   std::shared_ptr<Forwarder> host_clients_;
 };

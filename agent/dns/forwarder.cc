@@ -82,6 +82,16 @@ std::optional<Bytes> Forwarder::stale_reply(ByteView query, bool over_tcp) {
   return kept ? std::optional(with_id(std::move(*kept), id_of(query))) : std::nullopt;
 }
 
+// A key begins with the packet after its ID, and the question follows the header.
+bool Forwarder::is_asking(ByteView query) const {
+  const Question question = parse_query(query).question;
+  const std::string_view name = question.name.wire();
+  return std::ranges::any_of(relays_, [&](const auto& entry) {
+    const std::string_view asked = std::string_view(entry.first).substr(kHeaderSize - kIdSize);
+    return asked.size() >= name.size() + 2 && same_text(asked.substr(0, name.size()), name) && read_be16(asked.substr(name.size())) == question.type;
+  });
+}
+
 Forwarder::Zones Forwarder::zones_of(ByteView query) {
   const Name name = parse_query(query).question.name;
   Zones zones;

@@ -64,7 +64,7 @@ struct ForwarderOptions {
   std::size_t partial_recursors = 0;    // so many of the first know only some names; their NXDOMAIN is passed over
   bool cache = true;
   std::vector<net::Address> host_resolvers{};  // for containers, if there are no recursors (container_recursion.h)
-  std::vector<net::Address> local_resolvers{};  // for the host's reverse lookups, if there are no recursors
+  std::vector<net::Address> local_resolvers{};  // for the host's queries to 127.128.0.53, if the first one runs on this host
   // The alias of a queue of UDP sockets (net/socket/namespace_sockets.h), from which the partial recursors are queried.
   std::optional<net::IpAddress> socket_queue{};
 
@@ -87,6 +87,9 @@ class Forwarder {
   void ask(ByteView query, bool over_tcp, OnReply on_reply);
   // What ask() would return if no recursor responded.
   [[nodiscard]] std::optional<Bytes> stale_reply(ByteView query, bool over_tcp);
+
+  // Whether a query with the same question is in flight.
+  [[nodiscard]] bool is_asking(ByteView query) const;
 
   [[nodiscard]] const ForwarderOptions& options() const { return options_; }
 

@@ -1,5 +1,7 @@
 agent_dns_lib = static_library('agent_dns',
   'container_recursion.cc',
+  'dual_stack.cc',
+  'resolver_senders.cc',
   'reverse_index.cc',
   'site_lookups.cc',
   'catalog_zone_instances.cc',

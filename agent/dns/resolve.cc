@@ -113,8 +113,8 @@ Found resolve_node(Lookup& lookup) {
   const auto node = at.peer.empty() ? lookup.zone.node(at.name) : lookup.zone.peer_node(at.peer, at.name);
   if (!node) return Found::NoName;
   const std::uint32_t ttl_s = ttl_seconds(lookup.settings.node_ttl);
-  std::string_view host = node->address;
-  const Found hosts = add_hosts(lookup, {&host, 1}, ttl_s);
+  std::string_view addresses[] = {node->address, node->other_address};
+  const Found hosts = add_hosts(lookup, addresses, ttl_s);
   if (hosts == Found::Alias) return Found::Alias;
   const Found meta = lookup.wants(Type::Txt) ? add_meta(lookup, *node, ttl_s) : Found::NoData;
   return hosts == Found::Records || meta == Found::Records ? Found::Records : Found::NoData;

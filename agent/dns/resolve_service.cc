@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <iterator>
 #include <optional>
 #include <string>
 #include <tuple>
@@ -16,23 +17,30 @@ bool has_tag(const Instance& instance, std::string_view tag) {
                      [&](const std::string& own) { return same_text(own, tag); });
 }
 
-void keep_usable(const Lookup& lookup, std::vector<Instance>& instances) {
+void prefer_zone(const Lookup& lookup, std::vector<Instance>& instances) {
+  const auto is_far = [&lookup](const Instance& instance) { return instance.zone != lookup.settings.zone; };
+  if (!lookup.settings.zone.empty() && !std::all_of(instances.begin(), instances.end(), is_far)) std::erase_if(instances, is_far);
+}
+
+// `silent` gets the instances in grace of the first site that has some.
+void keep_usable(const Lookup& lookup, std::vector<Instance>& instances, std::vector<Instance>& silent) {
   const std::string& tag = lookup.location.tag;
   std::erase_if(instances, [&](const Instance& instance) {
     if (instance.health == Health::Critical) return true;
     if (lookup.settings.only_passing && instance.health != Health::Passing) return true;
     return !tag.empty() && !has_tag(instance, tag);
   });
-  const auto is_far = [&lookup](const Instance& instance) { return instance.zone != lookup.settings.zone; };
-  if (!lookup.settings.zone.empty() && !std::all_of(instances.begin(), instances.end(), is_far)) std::erase_if(instances, is_far);
+  const auto is_silent = [](const Instance& instance) { return instance.silent; };
+  if (silent.empty()) std::ranges::copy_if(instances, std::back_inserter(silent), is_silent);
+  std::erase_if(instances, is_silent);
 }
 
-void fail_over(const Lookup& lookup, std::vector<Instance>& instances) {
+void fail_over(const Lookup& lookup, std::vector<Instance>& instances, std::vector<Instance>& silent) {
   const Location& location = lookup.location;
   if (location.names_site || location.listing != Listing::Service) return;
   for (const std::string& peer : lookup.zone.failover_peers()) {
     lookup.zone.instances({location.name, location.listing, location.port, peer}, instances);
-    keep_usable(lookup, instances);
+    keep_usable(lookup, instances, silent);
     if (!instances.empty()) return;
   }
 }
@@ -52,6 +60,7 @@ std::string_view host_of(const Instance& instance) {
 struct Target {
   Name name;
   std::string address;  // bytes; empty: the name lies outside and has its own records
+  std::string other_address{};  // bytes; only a node's name can have both IP versions
 };
 
 std::optional<Target> target_of(const Lookup& lookup, const Instance& instance) {
@@ -63,6 +72,7 @@ std::optional<Target> target_of(const Lookup& lookup, const Instance& instance) 
     return target;
   }
   auto name = instance.address.empty() ? node_name(lookup, instance.node, instance.peer) : std::nullopt;
+  if (name) target.other_address = ip_bytes(instance.node_other_address);
   if (!name) name = address_name(lookup, target.address);
   if (!name) return std::nullopt;
   target.name = *name;
@@ -93,6 +103,7 @@ void add_target_addresses(Lookup& lookup, std::span<const Written> written, std:
     if (!target || target->address.empty()) continue;
     const Owner owner = written[i].target_place != 0 ? Owner(written[i].target_place) : Owner(target->name);
     if (!lookup.writer.add_address(Section::Additional, owner, ttl_s, target->address)) return;
+    if (!target->other_address.empty() && !lookup.writer.add_address(Section::Additional, owner, ttl_s, target->other_address)) return;
   }
 }
 
@@ -135,9 +146,12 @@ Found resolve_service(Lookup& lookup) {
   const Location& location = lookup.location;
   std::vector<Instance> instances;
   const std::optional<Duration> own_ttl = lookup.zone.instances({location.name, location.listing, location.port, location.peer}, instances);
-  keep_usable(lookup, instances);
-  if (instances.empty()) fail_over(lookup, instances);
+  std::vector<Instance> silent;
+  keep_usable(lookup, instances, silent);
+  if (instances.empty()) fail_over(lookup, instances, silent);
+  if (instances.empty()) instances = std::move(silent);
   if (instances.empty()) return Found::NoName;
+  prefer_zone(lookup, instances);
   for (Instance& instance : instances)
     if (instance.udp_port != 0 && (location.udp || instance.port == 0)) instance.port = instance.udp_port;
   const std::uint32_t ttl_s = ttl_seconds(own_ttl ? *own_ttl : lookup.settings.ttl_of(location.name));
@@ -145,7 +159,10 @@ Found resolve_service(Lookup& lookup) {
   order_instances(lookup, instances);
   std::vector<std::string_view> hosts;
   hosts.reserve(instances.size());
-  for (const Instance& instance : instances) hosts.push_back(host_of(instance));
+  for (const Instance& instance : instances) {
+    hosts.push_back(host_of(instance));
+    if (!instance.other_address.empty()) hosts.push_back(instance.other_address);
+  }
   Found found = Found::NoData;
   if (!lookup.wants(Type::Srv) || lookup.wants(Type::A)) found = add_hosts(lookup, hosts, ttl_s);
   if (found == Found::Alias) return found;

@@ -17,6 +17,7 @@
 #include "net/host/resolv_conf.h"
 #include "net/socket/tcp.h"
 #include "net/socket/udp.h"
+#include "net/socket/wildcard_udp.h"
 
 namespace mesh::dns {
 namespace {
@@ -34,6 +35,15 @@ Recursion recursion_of(const ForwarderOptions& forwarder) {
   if (forwarder.recursors.empty()) return Recursion::Nobody;
   return forwarder.only_this_host ? Recursion::ThisHost : Recursion::Everybody;
 }
+
+// Whether the site's DNS has a part in the answer, if the client may use it.
+bool needs_site(const Outcome& outcome, ByteView reply) {
+  if (outcome.step == Step::Forward || outcome.note == Note::OutsideDomain || outcome.site_first) return true;
+  return outcome.step == Step::Reply && (outcome.note == Note::NotLoaded || ends_in_alias(reply));
+}
+
+void send_reply(net::UdpSocket& socket, const net::Address& to, ByteView reply) { (void)socket.send(to, reply); }
+void send_reply(net::WildcardUdpSocket& socket, const net::ReturnPath& path, ByteView reply) { socket.reply(path, reply); }
 
 }  // namespace
 
@@ -74,16 +84,28 @@ Status Server::listen(const net::Address& where) {
   return std::move(status).context("while opening DNS at {}", where.to_string());
 }
 
+const net::Address& Server::Listener::local() const { return udp != nullptr ? udp->local() : wildcard->local(); }
+
 Status Server::listen_once(const net::Address& where) {
   const std::size_t index = listeners_.size();
-  MESH_TRY(udp, net::UdpSocket::bind(loop_, where, {.receive_buffer_bytes = kUdpReceiveBytes, .dropped = counters_.udp_dropped},
-                                     [this, index](const net::Address& from, ByteView packet) {
-                                       on_datagram(listeners_[index].udp, {.address = from, .steered = index == steered_}, packet);
-                                     }));
+  const net::UdpOptions options{.receive_buffer_bytes = kUdpReceiveBytes, .dropped = counters_.udp_dropped};
+  Listener listener;
+  if (where.ip.is_any()) {
+    MESH_TRY(udp, net::WildcardUdpSocket::bind(loop_, where, options, [this, index](const net::ReturnPath& path, ByteView packet) {
+               on_datagram(listeners_[index].wildcard, path, {.address = path.client}, packet);
+             }));
+    listener.wildcard = std::move(udp);
+  } else {
+    MESH_TRY(udp, net::UdpSocket::bind(loop_, where, options, [this, index](const net::Address& from, ByteView packet) {
+               on_datagram(listeners_[index].udp, from, {.address = from, .steered = index == steered_}, packet);
+             }));
+    listener.udp = std::move(udp);
+  }
   MESH_TRY(tcp, net::StreamListener::listen(
-                    loop_, udp->local(), {},
+                    loop_, listener.local(), {},
                     [this, index](std::unique_ptr<net::Stream> stream) { on_accept(std::move(stream), {.steered = index == steered_}); }));
-  listeners_.push_back({std::move(udp), std::move(tcp)});
+  listener.tcp = std::move(tcp);
+  listeners_.push_back(std::move(listener));
   return {};
 }
 
@@ -121,7 +143,7 @@ Status Server::listen_in_container(const net::SharedFd& udp_socket, const net::S
   if (!duplicate) return io_error("dup", errno);
   const auto receive = [this, udp_socket](const net::Address& from, ByteView packet) {
     const Listener& listener = containers_.at(udp_socket);
-    on_datagram(listener.udp, {.address = from, .forwarder = listener.forwarder}, packet);
+    on_datagram(listener.udp, from, {.address = from, .forwarder = listener.forwarder}, packet);
   };
   const auto client = std::to_string(tcp_socket->get());
   const auto accept = [this, client, udp_socket](std::unique_ptr<net::Stream> stream) {
@@ -138,7 +160,7 @@ Status Server::listen_in_container(const net::SharedFd& udp_socket, const net::S
 std::vector<net::Address> Server::addresses() const {
   std::vector<net::Address> out;
   for (std::size_t i = 0; i < listeners_.size(); ++i) {
-    if (i != steered_) out.push_back(listeners_[i].udp->local());
+    if (i != steered_) out.push_back(listeners_[i].local());
   }
   return out;
 }
@@ -154,7 +176,9 @@ Status Server::configure(const Settings& settings, const ForwarderOptions& forwa
   if (!forwarder.local_resolvers.empty()) {
     ForwarderOptions local = forwarder;
     local.recursors = forwarder.local_resolvers;
-    local_forwarder_ = std::make_unique<Forwarder>(loop_, std::move(local), rng_.next(), metrics_);
+    local.strategy = model::RecursorStrategy::Sequential;  // the others do not know its zones
+    local.cache = false;                                   // it has its own, which operators flush
+    local_forwarder_ = std::make_shared<Forwarder>(loop_, std::move(local), rng_.next(), metrics_);
   }
   container_recursion_.configure(forwarder);
   for (auto& [socket, listener] : containers_) listener.forwarder = container_recursion_.for_namespace(listener.network);
@@ -177,18 +201,18 @@ void Server::stop_listening() {
   containers_.clear();
 }
 
-void Server::on_datagram(const std::shared_ptr<net::UdpSocket>& socket, Origin origin, ByteView packet) {
+template <class Socket, class Path>
+void Server::on_datagram(const std::shared_ptr<Socket>& socket, const Path& path, Origin origin, ByteView packet) {
   counters_.udp_queries.add();
-  const net::Address from = origin.address;
   const Step step = answer_packet(packet, origin);
   switch (step) {
-    case Step::Reply: (void)socket->send(from, reply_); return;
+    case Step::Reply: send_reply(*socket, path, reply_); return;
     case Step::Silence: return;
     case Step::Wait:
     case Step::Forward: break;
   }
-  answer_later(step, packet, origin, [weak = std::weak_ptr(socket), from](Bytes reply) {
-    if (const auto open = weak.lock()) (void)open->send(from, reply);
+  answer_later(step, packet, origin, [weak = std::weak_ptr(socket), path](Bytes reply) {
+    if (const auto open = weak.lock()) send_reply(*open, path, reply);
   });
 }
 
@@ -224,8 +248,17 @@ Step Server::resolve_packet(ByteView packet, Origin& origin, bool may_wait) {
     return answer(packet, client, zone_.get(), *settings_, rng_, reply_);
   };
   Outcome outcome = respond();
-  const bool lacks_recursors = outcome.note == Note::OutsideDomain || (outcome.site_first && site_forwarder(origin) == nullptr);
-  if (lacks_recursors && origin.steered && origin.address.ip.is_loopback() && origin.forwarder == nullptr) {
+  const bool from_host = origin.steered && origin.address.ip.is_loopback() && origin.forwarder == nullptr;
+  if (from_host && local_forwarder_ != nullptr) {
+    // Without the agent, this client would have queried the local resolver.
+    if (needs_site(outcome, reply_) && !may_be_local_resolver(packet, origin)) {
+      origin.forwarder = local_forwarder_;
+      outcome = respond();
+    } else if (outcome.step == Step::Forward) {
+      write_failure(parse_query(packet), Rcode::Refused, false, reply_);  // the sender tries its next server
+      outcome = {.step = Step::Reply, .rcode = Rcode::Refused, .note = Note::OutsideDomain};
+    }
+  } else if (from_host && (outcome.note == Note::OutsideDomain || (outcome.site_first && site_forwarder(origin) == nullptr))) {
     origin.forwarder = container_recursion_.for_host_client(origin.address, origin.tcp);
     if (origin.forwarder != nullptr) outcome = respond();
   }
@@ -237,6 +270,12 @@ Step Server::resolve_packet(ByteView packet, Origin& origin, bool may_wait) {
   count(outcome);
   if (outcome.rcode == Rcode::NxDomain) count_failed_lookup(packet);
   return outcome.step == Step::Reply && outside_alias(reply_, *settings_) ? Step::Forward : outcome.step;
+}
+
+bool Server::may_be_local_resolver(ByteView packet, const Origin& origin) {
+  using Sender = ResolverSenders::Sender;
+  const Sender sender = senders_.identify(local_forwarder_->options().recursors, origin.address, origin.tcp);
+  return sender == Sender::MaybeResolver || (sender == Sender::ProbablyOther && local_forwarder_->is_asking(packet));
 }
 
 Forwarder* Server::site_forwarder(const Origin& origin) const {

@@ -20,6 +20,7 @@
 #include "agent/dns/container_recursion.h"
 #include "agent/dns/failed_lookups.h"
 #include "agent/dns/forwarder.h"
+#include "agent/dns/resolver_senders.h"
 #include "agent/dns/settings.h"
 #include "agent/dns/site_lookups.h"
 #include "agent/dns/zone.h"
@@ -39,6 +40,7 @@ class Loop;
 class Stream;
 class StreamListener;
 class UdpSocket;
+class WildcardUdpSocket;
 }  // namespace mesh::net
 
 namespace mesh::dns {
@@ -57,7 +59,7 @@ struct Origin {
   net::Address address{};
   bool tcp = false;
   bool steered = false;                    // it was sent to the host's 127.128.0.53
-  std::shared_ptr<Forwarder> forwarder{};  // a container's; null: the host's, if any
+  std::shared_ptr<Forwarder> forwarder{};  // a container's, or that to the local resolver; null: the recursors, if any
 };
 
 struct ServerOptions {
@@ -124,6 +126,8 @@ class Server {
     std::unique_ptr<net::StreamListener> tcp;
     ContainerNetwork network{};              // only in a container
     std::shared_ptr<Forwarder> forwarder{};  // likewise
+    std::shared_ptr<net::WildcardUdpSocket> wildcard{};  // replaces `udp` on 0.0.0.0 and ::
+    [[nodiscard]] const net::Address& local() const;
   };
   struct WaitingQuery {
     Bytes packet;
@@ -144,13 +148,15 @@ class Server {
 
   Status listen_once(const net::Address& where);
   Status listen_in_container(const net::SharedFd& udp_socket, const net::SharedFd& tcp_socket);
-  void on_datagram(const std::shared_ptr<net::UdpSocket>& socket, Origin origin, ByteView packet);
+  template <class Socket, class Path>
+  void on_datagram(const std::shared_ptr<Socket>& socket, const Path& path, Origin origin, ByteView packet);
   void on_accept(std::unique_ptr<net::Stream> stream, Origin origin, FairQuota::Slot slot = nullptr);
   void remove(TcpSession* session);
   // The answer in reply_ (Step::Reply), or the step to take.
   // May choose the origin's forwarder.
   Step answer_packet(ByteView packet, Origin& origin);
   Step resolve_packet(ByteView packet, Origin& origin, bool may_wait);
+  [[nodiscard]] bool may_be_local_resolver(ByteView packet, const Origin& origin);
   // Null if the catalog alone answers this client's reverse lookups.
   [[nodiscard]] Forwarder* site_forwarder(const Origin& origin) const;
   // REQUIRES that answer_packet() has just returned `step`, which is Forward or Wait.
@@ -180,7 +186,8 @@ class Server {
   std::optional<std::size_t> steered_;  // which of them
   std::map<TcpSession*, std::unique_ptr<TcpSession>> sessions_;
   std::unique_ptr<Forwarder> forwarder_;
-  std::unique_ptr<Forwarder> local_forwarder_;  // to ForwarderOptions::local_resolvers
+  std::shared_ptr<Forwarder> local_forwarder_;  // to ForwarderOptions::local_resolvers
+  ResolverSenders senders_;
   SiteLookups site_lookups_{loop_};
   std::list<WaitingQuery> waiting_;  // oldest first
   net::Timer retry_{loop_, [this] { answer_waiting(); }};

@@ -31,6 +31,9 @@ struct Instance {
   Duration distance{};      // nearer ones come first; equal if that is not wanted
   std::string_view peer{};  // empty for a local instance
   std::uint16_t udp_port = 0;
+  bool silent = false;  // `health` ignores that its host has just fallen silent; for answers that would otherwise be empty
+  std::string_view other_address{};       // of the IP version that its address lacks; may be empty
+  std::string_view node_other_address{};  // likewise
 };
 
 // Which instances a name stands for: a service's own, those that speak Consul's Connect for it, those of the ingress gateways before it, or
@@ -48,6 +51,7 @@ struct Node {
   std::string_view name;     // as registered, which may differ in case from the question
   std::string_view address;
   const std::map<std::string, std::string>* meta = nullptr;  // never null
+  std::string_view other_address{};  // of the IP version that `address` lacks; may be empty
 };
 
 // Whether a result is incomplete because a partial catalog lacks rows.

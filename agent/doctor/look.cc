@@ -8,12 +8,14 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
 #include <cstring>
 #include <memory>
 
 #include "agent/callers/host_view.h"
 #include "agent/doctor/client_ip.h"
+#include "agent/doctor/conntrack.h"
 #include "agent/doctor/findings.h"
 #include "agent/doctor/name_list.h"
 #include "base/clock.h"
@@ -131,7 +133,12 @@ std::vector<std::string> addresses_in(const unsigned char* answer, int size) {
   if (ns_initparse(answer, size, &message) != 0) return out;
   for (int i = 0; i < ns_msg_count(message, ns_s_an); ++i) {
     ns_rr record{};
-    if (ns_parserr(&message, ns_s_an, i, &record) != 0 || ns_rr_type(record) != ns_t_a || ns_rr_rdlen(record) != 4) continue;
+    if (ns_parserr(&message, ns_s_an, i, &record) != 0) continue;
+    if (std::array<std::uint8_t, 16> bytes{}; ns_rr_type(record) == ns_t_aaaa && ns_rr_rdlen(record) == bytes.size()) {
+      std::memcpy(bytes.data(), ns_rr_rdata(record), bytes.size());
+      out.push_back(net::IpAddress::v6(bytes).to_string());
+    }
+    if (ns_rr_type(record) != ns_t_a || ns_rr_rdlen(record) != 4) continue;
     std::uint32_t address = 0;
     std::memcpy(&address, ns_rr_rdata(record), 4);
     out.push_back(net::IpAddress::v4(be32toh(address)).to_string());
@@ -153,8 +160,10 @@ Status ask_resolver(DnsFact& dns) {
   state->retrans = kResolverSeconds;
   state->retry = kResolverTries;
   unsigned char answer[NS_PACKETSZ * 4];
+  const auto expected = net::IpAddress::parse(dns.expected);
+  if (expected.ok()) dns.expected = expected->to_string();  // IPv6 has several spellings
   errno = 0;
-  const int size = res_nquery(state.get(), dns.name.c_str(), ns_c_in, ns_t_a, answer, sizeof answer);
+  const int size = res_nquery(state.get(), dns.name.c_str(), ns_c_in, expected.ok() && expected->is_v6() ? ns_t_aaaa : ns_t_a, answer, sizeof answer);
   const int cause = errno;
   if (size < 0) dns.failure = why_not(state->res_h_errno);
   else dns.answers = addresses_in(answer, std::min<int>(size, sizeof answer));
@@ -180,6 +189,7 @@ doctor::Findings look_at_host(DoctorFacts& facts) {
   if (facts.data_dir) look_at_data_dir(*facts.data_dir);
   if (facts.snapshots && skips("snapshots", look_at_snapshots(*facts.snapshots))) facts.snapshots.reset();
   if (facts.dns && skips("dns", ask_resolver(*facts.dns))) facts.dns.reset();
+  if (facts.steering) doctor::append(skipped, doctor::conntrack_findings());
   return skipped;
 }
 

@@ -18,6 +18,7 @@
 #include "base/result.h"
 #include "model/acl/rights.h"
 #include "model/catalog/discovery_sites.h"
+#include "model/catalog/silence_grace.h"
 #include "net/shared_bytes.h"
 
 namespace mesh::agent {
@@ -64,6 +65,7 @@ class Reading {
   [[nodiscard]] const AgentView& view() const { return view_; }
   [[nodiscard]] const model::Catalog& catalog() const { return *site_.rows; }  // the site's
   [[nodiscard]] const model::Site& site() const { return site_; }
+  [[nodiscard]] model::Grace grace() const { return model::grace_at(view_.catalog, site_, view_.has_leader()); }  // for an empty result
   [[nodiscard]] const Target& target() const { return target_; }
   // Path argument i. REQUIRES the route's pattern has it.
   [[nodiscard]] const std::string& argument(std::size_t i) const { return target_.arguments.at(i); }

@@ -240,7 +240,7 @@ void SharedReads::add_headers(const Read& read, std::uint64_t index, net::HttpRe
   const bool stale = read.options.mode == model::ReadMode::Stale || read.options.cached;
   const Duration age = loop_.now() - view_->fresh_at;
   ReadHeaders headers{.index = index,
-                      .known_leader = view_->connected && !view_->leader.empty(),
+                      .known_leader = view_->has_leader(),
                       .last_contact = stale ? age : Duration{0}};
   const Duration peer_age = read.target.peer.empty() ? Duration{} : import_age(*view_, read.target.peer);
   headers.last_contact = std::max(headers.last_contact, peer_age);

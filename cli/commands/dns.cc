@@ -118,7 +118,7 @@ Status wire_all(const std::vector<Change>& changes, const OwnName& own) {
     MESH_TRY_STATUS(wire(*change.place, change.lines));
     MESH_TRY_STATUS(take_effect(*change.place));
   }
-  const std::string address = resolve(own.name);
+  const std::string address = resolve(own.name, own.address);
   if (address == own.address) return {};
   return error(Code::Internal, "{} {} after the change (run 'meshctl doctor')", own.name, address.empty() ? "does not resolve" : "resolves to " + address);
 }
@@ -135,7 +135,7 @@ Status enable(Invocation& run) {
   MESH_TRY(server, find_server(run, ruler, own.domain));
   const std::vector<Change> changes = plan(ruler, facts, server, own.domain + " " + own.alt_domains);
   const auto is_done = [](const Change& change) { return is_wired(*change.place, change.lines); };
-  if (std::all_of(changes.begin(), changes.end(), is_done) && resolve(own.name) == own.address) {
+  if (std::all_of(changes.begin(), changes.end(), is_done) && resolve(own.name, own.address) == own.address) {
     show_resolver(run, {}, fmt::format("nothing to do: {} already resolves to {}", own.name, own.address));
     return {};
   }
@@ -197,7 +197,7 @@ Status dns_status(Invocation& run) {
   const std::string ruled_by(ruler_name(ruler.ok() ? *ruler : Ruler::Resolved));
   const std::vector<std::string> servers = net::nameservers_of(facts.text), ours = our_paths();
   const auto own = own_name(run);
-  const std::string address = own.ok() ? resolve(own->name) : std::string();
+  const std::string address = own.ok() ? resolve(own->name, own->address) : std::string();
   Verdict verdict = judge(own, address, ruler);
   if (verdict.fix.empty() && ruler.ok() && !ours.empty() && lacks_hook(*ruler, facts))
     verdict.fix = "run 'meshctl dns enable' again, so that /etc/resolv.conf follows changes of the name servers";

@@ -55,15 +55,21 @@ ResolverFacts look_at_resolver() {
   return facts;
 }
 
-std::string resolve(const std::string& name) {
+std::string resolve(const std::string& name, const std::string& expected) {
   addrinfo wanted{};
   wanted.ai_socktype = SOCK_STREAM;
   addrinfo* found = nullptr;
   if (getaddrinfo(name.c_str(), nullptr, &wanted, &found) != 0) return {};
   const std::unique_ptr<addrinfo, void (*)(addrinfo*)> list(found, freeaddrinfo);
-  char text[INET6_ADDRSTRLEN] = {};
-  (void)getnameinfo(list->ai_addr, list->ai_addrlen, text, sizeof text, nullptr, 0, NI_NUMERICHOST);
-  return text;
+  const auto own = net::IpAddress::parse(expected);
+  std::string first;
+  for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
+    char text[INET6_ADDRSTRLEN] = {};
+    (void)getnameinfo(each->ai_addr, each->ai_addrlen, text, sizeof text, nullptr, 0, NI_NUMERICHOST);
+    if (const auto ip = net::IpAddress::parse(text); ip.ok() && own.ok() && *ip == *own) return expected;
+    if (first.empty()) first = text;
+  }
+  return first;
 }
 
 bool answers(const net::Address& server, const std::string& domain) {

@@ -12,8 +12,8 @@ inline constexpr int kAskSeconds = 2;  // for one server
 
 [[nodiscard]] ResolverFacts look_at_resolver();
 
-// By the way of every program here. Empty: the name does not resolve.
-[[nodiscard]] std::string resolve(const std::string& name);
+// By the way of every program here. Empty: the name does not resolve. Of several addresses, `expected` if it is one.
+[[nodiscard]] std::string resolve(const std::string& name, const std::string& expected);
 
 // Whether this server, whoever the host asks, knows the domain.
 [[nodiscard]] bool answers(const net::Address& server, const std::string& domain);

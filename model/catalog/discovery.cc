@@ -63,13 +63,14 @@ std::optional<Rights> query_rights(const Catalog& catalog, const PreparedQuery& 
   return Rights(catalog, token == nullptr ? std::string_view() : token->id, now);
 }
 
-std::vector<InstanceView> select_instances(const Site& site, const ServiceQuery& selection, Rights& rights) {
+std::vector<InstanceView> select_instances(const Site& site, const ServiceQuery& selection, Rights& rights, Grace grace) {
   const Catalog& catalog = *site.rows;
   std::vector<InstanceView> views = selection.connect ? catalog.connect_instances_of(selection.service) : listed_instances_of(catalog, selection.service);
   for (InstanceView& view : views) {
     view.status = CheckStatus::Passing;  // ignored checks stay in the result, but do not count
     for (const Check* check : view.checks)
-      if (!lists_name(selection.ignored_checks, check->check_id)) view.status = std::min(view.status, check->status);
+      if (!lists_name(selection.ignored_checks, check->check_id) && !(grace == Grace::Granted && is_in_grace(*check)))
+        view.status = std::min(view.status, check->status);
   }
   std::erase_if(views, [&](const InstanceView& view) { return !query_selects(selection, view) || !shows(site, rights, view); });
   return views;

@@ -7,6 +7,7 @@
 
 #include "model/catalog/catalog.h"
 #include "model/catalog/discovery_sites.h"
+#include "model/catalog/silence_grace.h"
 #include "model/acl/rights.h"
 
 namespace mesh::model {
@@ -22,7 +23,7 @@ namespace mesh::model {
 // The permissions of the query's token, which replace the caller's. None if it has no token.
 [[nodiscard]] std::optional<Rights> query_rights(const Catalog& catalog, const PreparedQuery& query, WallTime now);
 // The readable instances that a query selects at one site. `rights` must come from Site::scoped().
-[[nodiscard]] std::vector<InstanceView> select_instances(const Site& site, const ServiceQuery& selection, Rights& rights);
+[[nodiscard]] std::vector<InstanceView> select_instances(const Site& site, const ServiceQuery& selection, Rights& rights, Grace grace);
 
 // Those of the ingress gateways whose entries lead to this service.
 [[nodiscard]] std::vector<InstanceView> ingress_instances_of(const Catalog& catalog, std::string_view service);

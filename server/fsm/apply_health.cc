@@ -1,5 +1,7 @@
 // NodeHealth.
+#include "model/catalog/silence_grace.h"
 #include "server/fsm/apply.h"
+#include "server/state/silent_nodes.h"
 
 namespace mesh::server {
 
@@ -17,6 +19,15 @@ Result<Applied> apply(Transaction& tx, const model::NodeHealthCommand& body) {
     const model::Check* existing = tx.catalog().check(check.node_id, check.check_id);
     if (verdict.status != model::CheckStatus::Critical) set_down_since(tx, verdict.node_id, std::nullopt);
     else if (existing == nullptr || existing->status != verdict.status) set_down_since(tx, verdict.node_id, tx.time());
+    const bool silent = reports_silence(tx.state(), &check) && cluster_supports(tx.state(), model::kSilenceGraceLevel);
+    if (silent && existing != nullptr && model::is_in_grace(*existing)) {
+      // The grace is over. The modify index stays, because proxies take it for the start of the silence.
+      check.create_index = existing->create_index;
+      check.modify_index = existing->modify_index;
+      tx.put(model::kTableChecks, std::move(key), encode(check));
+      continue;
+    }
+    if (silent && existing != nullptr && existing->status == model::CheckStatus::Passing) check.notes = model::kSilenceGraceNote;
     tx.upsert(model::kTableChecks, std::move(key), std::move(check), existing);
   }
   return Applied{};

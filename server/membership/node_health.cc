@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/mutant.h"
+#include "model/catalog/silence_grace.h"
 #include "server/rpc/validate.h"
 #include "server/state/silent_nodes.h"
 
@@ -31,6 +32,7 @@ void NodeHealth::on_member(const gossip::MemberEvent& event) {
 void NodeHealth::lead() {
   if (MESH_MUTANT(HealthForgotten)) members_.clear();
   absent_since_.clear();
+  grace_until_.clear();
   doubt_since_ = kNever;
   unsettled_.clear();
   rescan();
@@ -51,15 +53,20 @@ std::vector<model::NodeVerdict> NodeHealth::decide(MonoTime now, const State& st
   const std::vector<Node> nodes = look(state);
   note_absent(now, nodes);
   note_doubt(now, nodes);
+  std::erase_if(grace_until_, [now](const auto& entry) { return entry.second <= now; });
   for (const Node& node : nodes) {
-    const auto status = verdict(now, node);
+    const bool in_grace = node.check != nullptr && model::is_in_grace(*node.check);
+    auto status = verdict(now, node);
+    if (in_grace && !status) status = model::CheckStatus::Critical;  // no doubt prolongs a grace
     if (!status || out.size() == kVerdictsMax) continue;
     std::string_view output = kWell;
     if (*status != model::CheckStatus::Passing) output = node.standing == Standing::Left ? kStopped : kSilentOutput;
     if (node.check != nullptr && node.check->status == *status && node.check->output == output) {
       if (node.standing == Standing::Well) unsettled_.erase(*node.id);
-      continue;
+      if (!in_grace) continue;
+      if (const auto until = grace_until_.find(*node.id); until != grace_until_.end() && !reached(now, until->second)) continue;
     }
+    if (output == kSilentOutput && !in_grace) grace_until_.insert_or_assign(*node.id, now + model::kSilenceGrace);
     out.push_back({model::NodeId(*node.id), *status, std::string(output)});
   }
   return out;

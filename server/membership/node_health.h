@@ -6,6 +6,9 @@
 //   left              critical: its agent was stopped, and nothing of it is reached through the mesh
 //   unknown           after absent_grace critical; until then as it is
 //
+// A second verdict of silence ends the grace that the first one began (model/catalog/silence_grace.h). A new leader does not know
+// when a grace began, and ends it immediately.
+//
 // Doubt: when most of the pool seems to have failed, at least doubt_min members at once, it may be this server that is cut
 // off. Then failures wait for `doubt`; recoveries never wait. Which members count: those whose nodes are in the catalog.
 //
@@ -79,6 +82,7 @@ class NodeHealth {
   std::optional<MonoTime> gossip_since_;
   std::map<std::string, gossip::MemberState, std::less<>> members_;  // by node id
   std::map<std::string, MonoTime, std::less<>> absent_since_;
+  std::map<std::string, MonoTime, std::less<>> grace_until_;
   std::set<std::string, std::less<>> unsettled_;
   std::string scan_from_;
   std::size_t scanned_nodes_ = 0;     // in the current round

@@ -3,6 +3,7 @@
 #include "base/text/regex_scope.h"
 #include "base/text/utf8.h"
 #include "base/uuid.h"
+#include "model/catalog/silence_grace.h"
 #include "model/names.h"
 #include "model/peering/exports.h"
 #include "model/peering/peer_messages.h"
@@ -132,6 +133,7 @@ model::RowChange public_row(const model::Check& check) {
   out.check_id = check.check_id;
   out.name = public_label(check.name);
   out.status = check.status;
+  if (model::is_in_grace(check)) out.notes = check.notes;
   out.service_id = check.service_id;
   out.service_name = check.service_name;
   out.type = public_label(check.type);

@@ -134,7 +134,7 @@ class LegacyHost:
         local.read_ready_line()
         original = resolv_conf.read_text()
         resolv_conf.write_text(original.replace(member, "127.0.0.2"))
-        wait_until("the agent has no recursors", lambda: not forwards())
+        wait_until("the agent uses the local resolver", lambda: forwards() and "shop.example" in local.log_text())
         expect(name_of(member) == ["host.site.example"], f"with a local resolver, {member} is {name_of(member)}")
         local.stop()
         expect(name_of(member) == [f"{self.a.name}.node.dc1.mesh"], f"without it, {member} is {name_of(member)}")

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """ipv6_test.py BUILD-FOLDER: a mesh of hosts that have no IPv4 address."""
 
+import json
 import re
 from pathlib import Path
 
@@ -35,11 +36,11 @@ class Test:
             host.run(["ip", "-6", "route", "add", "default", "dev", "eth0"])
         self.hosts = self.a, self.b = [MeshHost(host, programs) for host in network.hosts]
         config = Path(self.b.config)  # this host detects its address
-        config.write_text(re.sub(r"bind: .*\n", "", config.read_text()))
+        config.write_text(re.sub(r"bind: .*\n", "", config.read_text()) + "addresses: {dns: '::'}\n")
 
     def steps(self):
-        return [self.join, self.getaddrinfo, self.nginx_upstream, self.brackets, self.address_follows_ipv4,
-                self.removal]
+        return [self.join, self.getaddrinfo, self.nginx_upstream, self.brackets, self.doctor,
+                self.queried_address, self.address_follows_ipv4, self.removal]
 
     def has_loopback_address(self):
         return "127.128.0.0/32" in self.b.host.run(["ip", "address", "show", "dev", "lo"])[1]
@@ -73,6 +74,20 @@ class Test:
         texts += [host.daemon.log_text() for host in self.hosts]
         bare = re.findall(r".{0,40}fd88:[0:]+5\d:\d+", "\n".join(texts))
         expect(not bare, bare)
+
+    def doctor(self):
+        for host in self.hosts:
+            findings = json.loads(host.ctl("doctor", "--json", check=False))["Findings"]
+            expect([f["Level"] for f in findings if f["Check"] == "dns"] == ["ok"], findings)
+
+    def queried_address(self):
+        """A listener on :: responds from each of the host's addresses."""
+        for host, address in ((self.a, "fe80::a"), (self.b, "fe80::b"), (self.b, "fd88::99")):
+            host.host.run(["ip", "address", "add", f"{address}/64", "dev", "eth0", "nodad",
+                           "preferred_lft", "0"])
+        for address in (self.b.host.address, "fd88::99", "fe80::b%eth0"):
+            dig = ["dig", f"@{address}", "-p", "8600", "+short", f"{self.a.name}.node.mesh", "AAAA"]
+            expect(self.a.host.run(dig)[1].split() == [self.a.host.address], address)
 
     def address_follows_ipv4(self):
         self.b.host.run(["ip", "address", "add", "10.77.0.12/24", "dev", "eth0"])

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <utility>
 
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
@@ -122,8 +123,17 @@ Status list_instances(Reading& reading, std::uint64_t index, void (*write)(JsonW
   reading.nearness().sort(instances, [](const model::InstanceView& view) { return std::string_view(view.node->id); });
   if (reading.view().members == nullptr && reading.site().peering == nullptr && reading.target().query.get("near") == "_agent")  // without gossip nobody has a coordinate
     std::stable_partition(instances.begin(), instances.end(), [&reading](const model::InstanceView& view) { return view.node->id == reading.view().local.node().id; });
-  for (const model::InstanceView& view : instances) {
-    if (selection.has(view) && shows(reading.site(), reading.rights(), view)) selection.write(out, [&](JsonWriter& json) { write(json, view, reading); });
+  bool any = false;
+  const auto write_if_selected = [&](const model::InstanceView& view) {
+    const auto element = [&](JsonWriter& json) { write(json, view, reading); };
+    if (!selection.has(view) || !shows(reading.site(), reading.rights(), view) || !selection.has_written(element)) return;
+    element(out);
+    any = true;
+  };
+  std::ranges::for_each(instances, write_if_selected);
+  if (!any && selection.wants_passing() && reading.grace() == model::Grace::Granted) {
+    for (model::InstanceView& view : instances)
+      if (std::exchange(view.status, model::status_with_grace(view)) != model::CheckStatus::Passing) write_if_selected(view);
   }
   out.end_list();
   return {};
@@ -138,15 +148,18 @@ Status list_group_instances(Reading& reading, std::string_view group) {
   const std::vector<model::Site> sites = model::group_sites(catalog, group);
   if (sites.empty()) return error(Code::Unavailable, "no member of sameness group \"{}\" is reachable", group);
   MESH_TRY(selection, Selection::of(reading));
-  const auto is_usable = [&](const model::InstanceView& view) {
+  bool with_grace = false;
+  const auto is_usable = [&](model::InstanceView& view) {
+    if (with_grace && reading.grace() == model::Grace::Granted) view.status = model::status_with_grace(view);
     return view.status != model::CheckStatus::Critical && selection.has(view) &&
            shows(reading.site(), reading.rights(), view) &&
            selection.has_written([&](JsonWriter& json) { write_health_entry(json, view, reading); });
   };
   const model::Rights local = reading.rights();
-  reading.fail_over(sites, reading.service(), local, [&] {
-    return std::ranges::any_of(model::listed_instances_of(reading.catalog(), reading.service()), is_usable);
-  });
+  const auto suffices = [&] { return std::ranges::any_of(model::listed_instances_of(reading.catalog(), reading.service()), is_usable); };
+  const bool is_last = reading.fail_over(sites, reading.service(), local, suffices) + 1 == sites.size();
+  with_grace = is_last && selection.wants_passing() && reading.need() == ReadNeed::None && !suffices();
+  if (with_grace) reading.fail_over(sites, reading.service(), local, suffices);
   if (reading.filter_is_spent()) return {};  // the dispatcher reports it
   reading.use_near();
   return list_instances(reading, std::max(catalog.config_index(), catalog.peerings_index()), write_health_entry);

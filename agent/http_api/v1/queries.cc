@@ -40,12 +40,16 @@ Result<model::Command> query_command(Call& call, std::string id) {
     return error(Code::Invalid, "Token: supply the secret again when changing what a query selects");
   if (!token.empty()) query.token_hash = keeps ? present->token_hash : net::sha256(token);
   query.id = std::move(id);
-  return model::make_command(model::QueryPutCommand{.query = std::move(query), .secret = std::string(keeps ? "" : token)});
+  model::QueryPutCommand put{.query = std::move(query), .secret = std::string(keeps ? "" : token)};
+  if (keeps && has_level(call, model::kAtomicWritesLevel)) put.cas = present->modify_index;  // or a replaced token could return
+  return model::make_command(std::move(put));
 }
 
 void write_query_command(std::unique_ptr<Call> call, Result<model::Command> command) {
   if (!command.ok()) return call->fail(command.error());
-  apply_and_show(std::move(call), std::move(*command), [](Call& done, const AgentView&, const model::CommandResult& result) {
+  const bool conditional = command->query_put() && command->query_put()->cas;
+  apply_and_show(std::move(call), std::move(*command), [conditional](Call& done, const AgentView&, const model::CommandResult& result) {
+    if (conditional && !result.applied) return done.fail(error(Code::Conflict, "the query was modified concurrently; read it again and retry"));
     done.target().arguments.empty() ? done.reply_message(model::QueryDeleteCommand{result.id}) : done.ok();
   });
 }
@@ -135,15 +139,22 @@ Status handlers::query_execute(Reading& reading) {
   if (sites.empty()) return error(Code::Unavailable, "the query names no reachable datacenter or peer");
   const std::string_view service = model::plain_service_name(query.selection.service);
   const std::optional<model::Rights> own = model::query_rights(catalog, query, reading.view().made_at);
+  bool with_grace = false;
   const auto select = [&] {
     auto scoped = own ? std::optional(reading.site().scoped(*own)) : std::nullopt;
-    return model::select_instances(reading.site(), query.selection, scoped ? *scoped : reading.rights());
+    return model::select_instances(reading.site(), query.selection, scoped ? *scoped : reading.rights(), with_grace ? reading.grace() : model::Grace::None);
   };
-  const std::size_t failovers =
-      reading.fail_over(sites, service, own.value_or(reading.rights()), [&] { return !select().empty(); });
+  const model::Rights local = own.value_or(reading.rights());
+  const auto fail_over = [&] { return reading.fail_over(sites, service, local, [&] { return !select().empty(); }); };
+  std::size_t failovers = fail_over();
   if (!query.selection.connect) reading.use_near(query.selection.near);
   if (!reading.newer(query_index(catalog, query)) || reading.defer_instances(service)) return {};
   std::vector<model::InstanceView> views = select();
+  if (views.empty()) {
+    with_grace = true;
+    failovers = fail_over();
+    views = select();
+  }
   reading.vary();
   Rng(read_be32(net::random_bytes(4))).shuffle(std::span(views));
   reading.nearness(query.selection.near).sort(views, [](const model::InstanceView& view) { return std::string_view(view.node->id); });

@@ -106,7 +106,11 @@ void write_health_entry(JsonWriter& out, const model::InstanceView& view, Readin
   write_instance(out, *view.instance, peer);
   out.key("Checks");
   out.begin_list();
-  for (const model::Check* check : view.checks) write_check(out, reading.rights(), *check, view.node->name, check->service_id.empty() ? nullptr : view.instance, peer);
+  for (const model::Check* check : view.checks) {
+    std::optional<model::Check> excused;  // clients such as consul-template filter by the checks again
+    if (view.status != model::CheckStatus::Critical && model::is_in_grace(*check)) excused.emplace(*check).status = model::CheckStatus::Passing;
+    write_check(out, reading.rights(), excused ? *excused : *check, view.node->name, check->service_id.empty() ? nullptr : view.instance, peer);
+  }
   out.end_list();
   out.end_object();
 }

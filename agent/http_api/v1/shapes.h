@@ -96,6 +96,7 @@ class Selection {
   // The reading fails if the filter costs too much.
   [[nodiscard]] static Result<Selection> of(Reading& reading);
 
+  [[nodiscard]] bool wants_passing() const { return passing_; }
   [[nodiscard]] bool has(const model::Node& node) const;
   [[nodiscard]] bool has(const model::InstanceView& view) const;
   // Whether the filter, if there is one, holds for the JSON that `element` writes.

@@ -3,6 +3,7 @@
 
 #include "base/schema/wire.h"
 #include "model/catalog/catalog.h"
+#include "model/catalog/silence_grace.h"
 #include "tests/test.h"
 
 namespace mesh::agent {
@@ -53,6 +54,17 @@ struct PeerRows {
     instance.tagged_addresses = std::move(tagged);
     put(model::kTableImportedInstances, model::import_prefix(alias) + model::key_on_node(kNodeId, "shop"),
         encode(instance));
+  }
+
+  // Fails serfHealth of a node of this cluster, or of the peer `alias`.
+  void silence(std::string_view node_id, bool in_grace, const std::string& alias = {}) {
+    model::Check check;
+    check.node_id = model::NodeId(node_id);
+    check.check_id = model::kSerfHealth;
+    if (in_grace) check.notes = model::kSilenceGraceNote;
+    const Bytes key = model::key_on_node(node_id, check.check_id);
+    if (alias.empty()) return put(model::kTableChecks, key, encode(check));
+    put(model::kTableImportedChecks, model::import_prefix(alias) + key, encode(check));
   }
 
   // Creates the query "any", which selects "shop".

@@ -87,6 +87,38 @@ TEST_CASE("SRV records give the UDP port for _udp, and for an instance that has 
   EXPECT(has_port("_web._udp.service.mesh", "8080"));
 }
 
+TEST_CASE("lan_ipv4 and lan_ipv6 add the other IP version") {
+  model::Catalog catalog = small_catalog(model::CheckStatus::Passing);
+  model::Node node = *catalog.node(kNode);
+  node.tagged_addresses = {{"lan_ipv4", "10.0.0.9"}, {"lan_ipv6", "fd00::1"}};
+  put(catalog, model::kTableNodes, Bytes(kNode.text()), node);
+  EXPECT_EQ(ask(catalog, "host-a.node.mesh", "A"), "NOERROR aa | host-a.node.mesh. 0 A 10.0.0.1 | - | -");
+  EXPECT_EQ(ask(catalog, "host-a.node.mesh", "AAAA"), "NOERROR aa | host-a.node.mesh. 0 AAAA fd00::1 | - | -");
+  struct Row {
+    const char *address, *tag, *tagged, *a, *aaaa;
+  };
+  for (const Row& row : {Row{"10.0.0.21", "lan_ipv6", "fd00::21", "A 10.0.0.21", "AAAA fd00::21"},
+                         Row{"fd00::21", "lan_ipv4", "10.0.0.21", "A 10.0.0.21", "AAAA fd00::21"},
+                         Row{"10.0.0.21", "wan_ipv6", "fd00::21", "A 10.0.0.21", ""},
+                         Row{"10.0.0.21", "lan_ipv6", "10.0.0.22", "A 10.0.0.21", ""},
+                         Row{"10.0.0.21", "lan_ipv6", "web.example", "A 10.0.0.21", ""},
+                         Row{"web.example", "lan_ipv6", "fd00::21", "CNAME web.example.", "CNAME web.example."},
+                         Row{"", "wan", "192.0.2.1", "A 10.0.0.1", "AAAA fd00::1"},
+                         Row{"", "lan_ipv6", "fd00::21", "A 10.0.0.1", "AAAA fd00::21"}}) {
+    model::ServiceInstance web = *catalog.instance(kNode, "web-1");
+    web.address = row.address;
+    web.tagged_addresses = {{row.tag, {row.tagged, 8080}}};
+    put(catalog, model::kTableInstances, model::key_on_node(kNode.text(), "web-1"), web);
+    for (const auto& [type, record] : {std::pair("A", row.a), std::pair("AAAA", row.aaaa)}) {
+      const std::string wanted = *record == 0 ? "NOERROR aa | - |" : fmt::format("NOERROR aa | web.service.mesh. 0 {} |", record);
+      EXPECT_EQ(ask(catalog, "web.service.mesh", type).substr(0, wanted.size()), wanted);
+    }
+  }
+  const std::string srv = ask(catalog, "web.service.mesh", "SRV");
+  EXPECT(srv.find("host-a.node.dc1.mesh. 0 A 10.0.0.1") != std::string::npos);
+  EXPECT(srv.find("host-a.node.dc1.mesh. 0 AAAA fd00::1") != std::string::npos);
+}
+
 TEST_CASE("a node whose name ends with a dot gets an addr target") {
   model::Catalog catalog = small_catalog(model::CheckStatus::Passing);
   model::Node node = *catalog.node(kNode);

@@ -96,4 +96,80 @@ TEST_CASE("an import that is not loaded is never reported as nonexistent") {
     mesh.expect({name}, "SERVFAIL");
 }
 
+// The only local instance of "shop" is on a host that has just fallen silent.
+struct SilentShop : Peered {
+  static constexpr std::string_view kId = agent::PeerRows::kNodeId;
+
+  SilentShop() {
+    viewpoint.has_leader = true;
+    add_shop(kId, "10.0.0.1", "primary");
+    rows.silence(kId, true);
+    rows.add_query({});
+  }
+  void add_shop(std::string_view id, const std::string& address, const std::string& tag) {
+    model::Node node;
+    node.id = model::NodeId(id);
+    node.name = tag;
+    node.address = address;
+    rows.put(model::kTableNodes, Bytes(id), encode(node));
+    model::ServiceInstance shop;
+    shop.node_id = node.id;
+    shop.id = shop.name = "shop";
+    shop.tags = {tag};
+    rows.put(model::kTableInstances, model::key_on_node(id, "shop"), encode(shop));
+  }
+  void expect_only(std::string_view address) const {
+    for (const char* name : {"shop.service.mesh", "any.query.mesh"})
+      expect({name}, address.empty() ? "NXDOMAIN" : fmt::format("| {}. 0 A {} |", name, address));
+  }
+};
+
+TEST_CASE("a host that has just fallen silent stays in an answer that would otherwise be empty") {
+  SilentShop mesh;
+  mesh.expect_only("10.0.0.1");
+  SUBCASE("until the grace ends") {
+    mesh.rows.silence(SilentShop::kId, false);
+    mesh.expect_only("");
+  }
+  SUBCASE("unless the agent would not learn of that") {
+    mesh.viewpoint.has_leader = false;
+    mesh.expect_only("");
+  }
+  SUBCASE("unless a check has failed or the host is drained") {
+    for (const char* service : {"shop", ""}) {
+      model::Check check;
+      check.node_id = model::NodeId(SilentShop::kId);
+      check.check_id = "other";
+      check.service_id = check.service_name = service;
+      mesh.rows.put(model::kTableChecks, model::key_on_node(check.node_id, check.check_id), encode(check));
+      mesh.expect_only("");
+    }
+  }
+  SUBCASE("unless another instance fits the name") {
+    mesh.add_shop("4b1c0000-0000-4000-8000-00000000000b", "10.0.0.2", "replica");
+    mesh.expect_only("10.0.0.2");
+    mesh.expect({"primary.shop.service.mesh"}, "A 10.0.0.1");
+  }
+  SUBCASE("unless a failover finds one") {
+    mesh.rows.add_query({0, {"west"}, {}});
+    mesh.rows.add_group("west");
+    mesh.expect_only("10.9.0.1");
+    mesh.rows.silence(SilentShop::kId, true, "west");
+    mesh.expect_only("10.0.0.1");
+    mesh.rows.silence(SilentShop::kId, false);
+    mesh.expect_only("10.9.0.1");
+    mesh.rows.set_reachable({});
+    mesh.expect({"shop.service.west.mesh"}, "NXDOMAIN");
+  }
+}
+
+TEST_CASE("a peer's second address is returned unless the networks overlap") {
+  Peered mesh;
+  mesh.rows.import_shop("west", "10.9.0.1", {{"wan", {"192.0.2.1", 80}}, {"lan_ipv6", {"fd09::1", 80}}});
+  mesh.expect({"shop.service.west.mesh", "AAAA"}, "AAAA fd09::1");
+  mesh.west.settings.network = model::PeerNetwork::Overlapping;
+  mesh.rows.put(mesh.west);
+  mesh.expect({"shop.service.west.mesh", "AAAA"}, "NOERROR aa | - |");
+}
+
 }  // namespace mesh::dns::peer_names_test

@@ -136,6 +136,24 @@ TEST_CASE("a question over UDP is answered from the zone in force") {
   EXPECT_EQ(describe_reply(client.replies[1]), "NOERROR aa | web.service.mesh. 0 A 10.0.0.2 | - | -");
 }
 
+TEST_CASE("a wildcard listener responds from the address that was queried") {
+  Fixture at;
+  REQUIRE(at.server.listen({net::IpAddress(), 0}).ok());
+  FakeRecursor recursor(at.loop, [](ByteView query) { return std::vector{recursor_reply(query)}; });
+  at.use({recursor.socket->local()});
+  std::multiset<net::Address> queried, senders;
+  const auto client = net::UdpSocket::bind(at.loop, kAnyPort, {}, [&senders](const net::Address& from, ByteView) { senders.insert(from); }).value();
+  for (std::uint32_t host = 1; host <= 20; ++host) {
+    for (const char* name : {"web.service.mesh", "example.com"}) {
+      const net::Address to{net::IpAddress::v4(0x7f000000 + host), at.server.addresses()[1].port};
+      queried.insert(to);
+      EXPECT(client->send(to, make_query({.name = name})));
+    }
+  }
+  REQUIRE(at.wait([&] { return senders.size() == queried.size(); }));
+  EXPECT(senders == queried);
+}
+
 std::shared_ptr<const Zone> unloaded_zone() {
   model::Catalog catalog;
   const model::Topic topic = model::Topic::service("other");

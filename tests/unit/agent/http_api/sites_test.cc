@@ -142,6 +142,46 @@ TEST_CASE("a sameness group returns its first member with a healthy instance") {
   EXPECT_EQ(mesh.at.get("/v1/health/service/web?sg=unknown").status, 400);
 }
 
+TEST_CASE("a host that has just fallen silent stays in a passing list that would otherwise be empty") {
+  Peered mesh;
+  mesh.rows.silence(kHostA, true);
+  mesh.at.publish();
+  const auto has = [&mesh](const std::string& path, std::string_view part) {
+    return mesh.at.get(path).body.find(part) != std::string::npos;
+  };
+  EXPECT_EQ(mesh.count("/v1/health/service/web?passing"), 1U);  // web-2 has failed its check
+  EXPECT_FALSE(has("/v1/health/service/db?passing", "critical"));
+  EXPECT(has("/v1/health/service/db", "critical"));
+  mesh.at.put_check(kHostB, "web-check", "web-2", model::CheckStatus::Passing);
+  mesh.at.publish();
+  EXPECT_FALSE(has("/v1/health/service/web?passing", "web-1"));
+  EXPECT(has("/v1/health/service/web?passing&tag=v1", "web-1"));
+  EXPECT(has("/v1/health/service/web?passing&filter=v1+in+Service.Tags", "web-1"));
+  EXPECT_EQ(mesh.after("/v1/health/service/db?passing", [&] { mesh.rows.silence(kHostA, false); }).body,
+            "[]");
+}
+
+TEST_CASE("failover comes before the grace of a silent host") {
+  Peered mesh;
+  mesh.at.put_service(kHostA, "shop", "shop");
+  mesh.rows.add_query({0, {"west"}, {}});
+  mesh.rows.add_group("west");
+  mesh.rows.silence(kHostA, true);
+  const auto expect_only = [&mesh](std::string_view address) {
+    mesh.at.publish();
+    for (const char* path : {"/v1/query/any/execute", "/v1/health/service/shop?passing&sg=all"})
+      for (const char* each : {"10.0.0.1", "10.9.0.1"})
+        EXPECT_EQ(mesh.at.get(path).body.find(each) != std::string::npos, each == address);
+  };
+  expect_only("10.9.0.1");
+  mesh.rows.silence(PeerRows::kNodeId, true, "west");
+  expect_only("10.0.0.1");
+  mesh.rows.silence(kHostA, false);
+  expect_only("10.9.0.1");
+  mesh.rows.silence(PeerRows::kNodeId, false, "west");
+  expect_only("");
+}
+
 TEST_CASE("a partial catalog waits for each site's topic before failing over") {
   Peered mesh;
   mesh.rows.add_query({0, {"west", "north"}, {}});

@@ -1,6 +1,8 @@
 #include "server/membership/node_health.h"
 
+#include "model/catalog/silence_grace.h"
 #include "server/kv/session_timers.h"
+#include "server/peering/public_rows.h"
 #include "server/rpc/validate.h"
 #include "tests/unit/server/command_maker.h"
 
@@ -141,6 +143,47 @@ struct SilentPool : Pool {
     return timers.next_deadline() == now + time && timers.due(now + time, state.state())->ids == std::vector{session};
   }
 };
+
+TEST_CASE("a silence begins with a grace, which the leader ends") {
+  SilentPool pool;
+  const model::Check first = *pool.check(node_id(1));
+  const auto in_grace = [&pool] { return model::is_in_grace(*pool.check(node_id(1))); };
+  REQUIRE(in_grace());
+  EXPECT(model::is_in_grace(decode<model::Check>(public_row(first).value.value()).value()));
+  EXPECT(pool.health.next_deadline() == pool.now + model::kSilenceGrace);
+  SUBCASE("after its time, without restarting the silence") {
+    pool.now += model::kSilenceGrace - milliseconds(1);
+    EXPECT_EQ(pool.settle(), 0);
+    const std::uint64_t index = pool.state.catalog().checks_index();
+    pool.now += milliseconds(1);
+    pool.become(MemberState::Failed);
+    EXPECT(pool.state.catalog().checks_index() > index);
+    EXPECT_EQ(pool.check(node_id(1))->modify_index, first.modify_index);
+    EXPECT(pool.ends_after(kSilenceTimeout - model::kSilenceGrace));
+  }
+  SUBCASE("when the agent leaves") { pool.become(MemberState::Left); }
+  SUBCASE("when a new leader takes over, even one that does not trust its gossip yet") {
+    pool.health.gossip_started(pool.now);
+    pool.health.lead();
+    EXPECT_EQ(pool.settle(), 1);
+  }
+  EXPECT_FALSE(in_grace());
+  EXPECT_EQ(pool.status(1), "critical");
+}
+
+TEST_CASE("a node that has left gets no grace, nor does one in a cluster with older servers") {
+  Pool pool(2);
+  pool.settle();
+  for (const MemberState state : {MemberState::Left, MemberState::Failed}) {
+    pool.health.on_member(event(node_id(1), state));
+    EXPECT_EQ(pool.settle(), 1);
+    EXPECT(pool.check(node_id(1))->notes.empty());
+  }
+  SilentPool older(model::kSilenceGraceLevel - 1);
+  EXPECT(older.check(node_id(1))->notes.empty());
+  older.now += model::kSilenceGrace;
+  EXPECT_EQ(older.settle(), 0);
+}
 
 TEST_CASE("silence fails a node immediately, and ends its sessions after the timeout") {
   SilentPool pool;
