@@ -14,6 +14,7 @@
 #include "cli/self.h"
 #include "model/catalog/address_index.h"
 #include "model/names.h"
+#include "model/plan/record_notes.h"
 #include "model/service/udp_ports.h"
 #include "net/mesh_range.h"
 
@@ -31,21 +32,23 @@ std::string shortened_list(const std::vector<std::string>& names) {
   return shown == names.size() ? list : fmt::format("{} and {} more", list, names.size() - shown);
 }
 
+Result<model::FlowsResponse> read_record_of_callers(Client& client) {
+  MESH_TRY(json, client.get_json("/v1/mesh/flows"));
+  return read_response<model::FlowsResponse>(json);
+}
+
 // Returns the services that unidentified processes of this host have called.
 std::set<std::string> add_recorded_calls(Client& client, const Self& self, const Sight& sight,
                                          EvidenceByService& evidence, CaptureFacts& facts) {
   std::set<std::string> unattributed;
-  const auto record = client.get_json("/v1/mesh/flows");
-  if (!record.ok()) {
-    facts.gaps.push_back("the record of callers is not readable: " + record.error().message);
-    return unattributed;
-  }
-  for (const JsonValue& row : record->at("Direct").items()) {
-    if (!model::same_name(row.string_at("Node"), self.node)) continue;
-    const std::string service = model::fold_name(row.string_at("Destination"));
-    const std::string unit = row.string_at("Unit");
-    if (unit.empty() && row.unsigned_at("Count") > row.unsigned_at("Refused")) unattributed.insert(service);
-    if (!covers_unit(sight.unit, unit)) continue;
+  const auto record = read_record_of_callers(client);
+  facts.record_gaps = caller_gaps(record);
+  if (!record.ok()) return unattributed;
+  for (const model::DirectFlow& row : record->direct) {
+    if (!model::same_name(row.node, self.node)) continue;
+    const std::string service = model::fold_name(row.destination);
+    if (row.unit.empty() && row.count > row.refused) unattributed.insert(service);
+    if (!covers_unit(sight.unit, row.unit)) continue;
     facts.in_record = true;
     evidence.emplace(service, "the record of callers has its calls");
   }
@@ -91,6 +94,14 @@ std::string denial_blocker(const std::string& name, const Callee& callee) {
 bool is_affected_by_capture(const SeenCall& call) {
   const auto address = net::Address::parse(call.address);
   return address.ok() && !address->ip.is_loopback() && !net::is_mesh_address(address->ip);
+}
+
+std::vector<std::string> caller_gaps(const Result<model::FlowsResponse>& record) {
+  if (!record.ok()) return {"it is not readable: " + record.error().message};
+  std::vector<std::string> gaps;
+  for (const model::RecordGap& gap : model::coverage_of(*record).gaps)
+    if (!gap.paths_only) gaps.push_back(gap.text);
+  return gaps;
 }
 
 Result<CaptureFacts> read_capture_facts(Client& client, const Sight& sight, const std::string& name) {
@@ -158,7 +169,13 @@ CaptureReview review_capture(const Sight& sight, const std::string& name, const 
   }
   const std::string denying = shortened_list(review.denying);
   const bool calls_unknown = !sight.timer.empty() && sight.calls.empty() && !facts.in_record;
-  if (!denying.empty() && calls_unknown)
+  if (!denying.empty() && !facts.record_gaps.empty())
+    review.blockers.push_back(
+        fmt::format("the record of callers is incomplete ({}), and these services would deny it: {}; close "
+                    "the gap, or run "
+                    "'meshctl capture on {}' if it calls none of them",
+                    fmt::join(facts.record_gaps, "; "), denying, shell_word(sight.unit)));
+  else if (!denying.empty() && calls_unknown)
     review.blockers.push_back(
         fmt::format("none of its calls has been seen, and these services would deny it: {}; run 'meshctl "
                     "protect --observe "
@@ -179,6 +196,9 @@ CaptureReview review_capture(const Sight& sight, const std::string& name, const 
         "{} also connects to {}, outside the mesh. Before you adopt an application there, run 'meshctl "
         "intentions allow {} SERVICE', because its calls are captured from then on",
         sight.unit, shortened_list(unregistered), shell_word(name)));
+  if (denying.empty())
+    for (const std::string& gap : facts.record_gaps)
+      review.warnings.push_back("the record of callers is incomplete: " + gap);
   review.warnings.insert(review.warnings.end(), facts.gaps.begin(), facts.gaps.end());
   for (std::string& line : review.blockers) line = printable(line);
   for (std::string& line : review.warnings) line = printable(line);

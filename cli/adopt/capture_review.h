@@ -6,6 +6,7 @@
 
 #include "base/result.h"
 #include "cli/adopt/sight.h"
+#include "model/telemetry/flow.h"
 
 namespace mesh::cli {
 
@@ -25,13 +26,17 @@ struct Callee {
 };
 
 struct CaptureFacts {
-  std::vector<Callee> callees{};  // those that the unit calls, and those that would deny it
-  bool in_record = false;         // the record of callers has connections of this unit
-  std::vector<std::string> gaps{};
+  std::vector<Callee> callees{};           // those that the unit calls, and those that would deny it
+  bool in_record = false;                  // the record of callers has connections of this unit
+  std::vector<std::string> gaps{};         // in the check of the other services
+  std::vector<std::string> record_gaps{};  // why the record may lack calls of this unit
 };
-// Errors: the agent's, except for the record of callers, which is optional. Main thread; blocks.
+// Errors: the agent's, except for the record of callers, whose failure is a gap. Main thread; blocks.
 [[nodiscard]] Result<CaptureFacts> read_capture_facts(Client& client, const Sight& sight,
                                                       const std::string& name);
+
+// Those through which callers may be missing. Pure.
+[[nodiscard]] std::vector<std::string> caller_gaps(const Result<model::FlowsResponse>& record);
 
 struct CaptureReview {
   std::vector<std::string> blockers{};  // each with its remedy

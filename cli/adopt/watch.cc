@@ -8,6 +8,7 @@
 #include <charconv>
 #include <filesystem>
 #include <fstream>
+#include <set>
 #include <sstream>
 
 #include "base/clock.h"
@@ -216,25 +217,6 @@ std::optional<SocketMaker> process_of_unit(const std::string& unit) {
       if (const auto process = socket_maker_of(*root, pid)) return process;
   }
   return std::nullopt;
-}
-
-// The socket of a captured connection has a mesh address, so only direct connections match.
-Result<std::vector<std::string>> held_connections(const std::string& unit, const std::set<std::string>& addresses,
-                                                  UniqueFunction<void(Duration)> pause) {
-  constexpr Duration kPause = milliseconds(100);
-  const auto root = net::CgroupTree::find_root();
-  if (!root || addresses.empty()) return std::vector<std::string>();
-  const net::CgroupTree tree = net::CgroupTree::read(*root);
-  const UnitSockets own = sockets_of(tree, cgroups_of_unit(tree, unit));
-  MESH_TRY(sockets, net::SocketOwner::open());
-  for (Duration waited{};; waited += kPause) {
-    MESH_TRY(all, sockets.sockets());
-    std::set<std::string> held;
-    for (const net::SocketEntry& socket : all)
-      if (!socket.listening && own.inodes.contains(socket.facts.inode) && addresses.contains(socket.remote.to_string())) held.insert(socket.remote.to_string());
-    if (held.empty() || waited >= kHeldConnectionAge) return std::vector<std::string>(held.begin(), held.end());
-    pause(kPause);
-  }
 }
 
 }  // namespace mesh::cli

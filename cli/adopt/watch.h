@@ -3,7 +3,6 @@
 #pragma once
 
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -39,10 +38,5 @@ struct WatchOptions {
 
 // One of the unit's processes. Nothing: it has none.
 [[nodiscard]] std::optional<SocketMaker> process_of_unit(const std::string& unit);
-
-inline constexpr Duration kHeldConnectionAge = seconds(2);
-// Those of the addresses to which the unit has a connection that is still open kHeldConnectionAge later.
-[[nodiscard]] Result<std::vector<std::string>> held_connections(const std::string& unit, const std::set<std::string>& addresses,
-                                                                UniqueFunction<void(Duration)> pause);
 
 }  // namespace mesh::cli

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstdio>
-#include <set>
+#include <optional>
 
 #include "base/schema/message_json.h"
 #include "base/text/shell.h"
@@ -27,6 +27,12 @@
 
 namespace mesh::cli {
 namespace {
+
+// A direct connection that outlasts the capture by this long belongs to a pool, not to a call in flight.
+constexpr Duration kHeldConnectionAge = seconds(2);
+
+// The addresses of a unit's direct connections. Nothing: they could not be listed.
+using HeldConnections = std::optional<std::vector<std::string>>;
 
 void tell(const std::string& text) { std::fputs(text.c_str(), stderr); }
 
@@ -69,7 +75,7 @@ struct Applied {
   std::vector<NeededIntention> intentions;
   CaptureReview review{};
   bool captured = false;
-  std::vector<std::string> held{};  // addresses of direct connections that are older than the capture
+  HeldConnections held = std::vector<std::string>();
 };
 
 Result<Applied> adopt_all(Invocation& run, const Sight& sight, const std::string& name, const Proposal& proposal) {
@@ -88,7 +94,16 @@ Result<Applied> adopt_all(Invocation& run, const Sight& sight, const std::string
 struct UnitCapture {
   bool stored = false;
   std::string trouble{};  // why it is not in effect; a timer's job need not run
+  HeldConnections held{};
 };
+
+HeldConnections held_connections_in(const JsonValue& capture) {
+  const JsonValue* list = capture.find("HeldConnections");
+  if (list == nullptr) return std::nullopt;
+  std::vector<std::string> addresses;
+  for (const JsonValue& address : list->items()) addresses.emplace_back(address.string().value_or(""));
+  return addresses;
+}
 
 Result<UnitCapture> capture_of_unit(Invocation& run, const Sight& sight) {
   MESH_TRY(text, run_capture_verb(run, {"capture", "status", "--json"}));
@@ -96,7 +111,7 @@ Result<UnitCapture> capture_of_unit(Invocation& run, const Sight& sight) {
   for (const JsonValue& one : status.at("Captures").items()) {
     if (cell(one, "Target") != sight.unit) continue;
     if (cell(status, "InForce") != "true") return UnitCapture{.stored = true, .trouble = "meshd-steer is not enforcing it"};
-    return UnitCapture{.stored = true, .trouble = sight.timer.empty() ? cell(one, "WaitsFor") : ""};
+    return UnitCapture{.stored = true, .trouble = sight.timer.empty() ? cell(one, "WaitsFor") : "", .held = held_connections_in(one)};
   }
   return UnitCapture{.stored = false, .trouble = "meshd-steer does not list it"};
 }
@@ -117,22 +132,21 @@ Status capture_adopted(Invocation& run, const Sight& sight, const std::string& n
   applied.captured = true;
   MESH_TRY(after, capture_of_unit(run, sight));
   if (!after.trouble.empty()) return error(Code::Precondition, "the capture is not in effect: {}; see 'meshctl doctor'", after.trouble);
-  std::set<std::string> addresses;
-  if (!sight.own_address.empty()) addresses.insert(sight.own_address);
-  for (const SeenCall& call : sight.calls)
-    if (!call.service.empty() && is_affected_by_capture(call)) addresses.insert(call.address);
-  MESH_TRY(held, held_connections(sight.unit, addresses, [client](Duration pause) { client->pause(pause); }));
-  applied.held = std::move(held);
+  if (sight.idle || (after.held && after.held->empty())) return {};
+  client->pause(kHeldConnectionAge);
+  MESH_TRY(later, capture_of_unit(run, sight));
+  applied.held = std::move(later.held);
   return {};
 }
 
 std::string text_of_capture(const Sight& sight, const Applied& applied) {
   if (sight.idle) return fmt::format("{} is captured from its next start\n", sight.unit);
   const std::string out = fmt::format("{} is captured: its new connections to registered services go through the mesh\n", sight.unit);
-  if (applied.held.empty() || !sight.timer.empty()) return out;
+  if ((applied.held && applied.held->empty()) || !sight.timer.empty()) return out;
   const std::string units = is_template_unit(sight.unit) ? sight.unit.substr(0, sight.unit.find('@')) + "@*.service" : sight.unit;
+  if (!applied.held) return out + fmt::format("Its open connections could not be listed. They stay outside the mesh until it restarts: systemctl restart {}\n", shell_word(units));
   return out + fmt::format("Restart it, because its open connections to {} stay outside the mesh: systemctl restart {}\n",
-                           fmt::join(applied.held, ", "), shell_word(units));
+                           fmt::join(*applied.held, ", "), shell_word(units));
 }
 
 std::string next_step_after_adoption(const Sight& sight, const std::string& name, const Applied& applied) {
@@ -160,7 +174,7 @@ JsonValue json_of_capture(const Applied& applied) {
                                {"Blockers", json_list(applied.review.blockers)},
                                {"DenyingServices", json_list(applied.review.denying)},
                                {"Warnings", json_list(applied.review.warnings)},
-                               {"HeldConnections", json_list(applied.held)}});
+                               {"HeldConnections", applied.held ? json_list(*applied.held) : JsonValue()}});
 }
 
 Result<JsonValue> json_of(const Sight& sight, const std::string& name, const Proposal& proposal) {

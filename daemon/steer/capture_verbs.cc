@@ -26,7 +26,7 @@ std::string text_of(const CaptureStatus& status) {
   return out;
 }
 
-std::string json_of(const CaptureStatus& status) {
+std::string json_of(const CaptureStatus& status, const HeldAddresses& held) {
   std::string text;
   JsonWriter out(text);
   out.begin_object();
@@ -36,6 +36,11 @@ std::string json_of(const CaptureStatus& status) {
     out.begin_object();
     out.key("Target"), out.string(one.target.to_string());
     out.key("WaitsFor"), out.string(one.waits_for);
+    if (const auto addresses = held.find(one.target.to_string()); addresses != held.end()) {
+      out.key("HeldConnections"), out.begin_list();
+      for (const std::string& address : addresses->second) out.string(address);
+      out.end_list();
+    }
     out.end_object();
   }
   out.end_list();
@@ -183,7 +188,7 @@ Status run_capture(const cli::Parsed& parsed, Capture capture, std::string& out)
     return capture.off(target);
   }
   MESH_TRY(status, capture.status());
-  out += parsed.flags.contains("json") ? json_of(status) : text_of(status);
+  out += parsed.flags.contains("json") ? json_of(status, held_addresses(capture, status)) : text_of(status);
   return {};
 }
 

@@ -3,6 +3,7 @@
 #include <fmt/core.h>
 
 #include <algorithm>
+#include <optional>
 #include <set>
 
 #include "agent/capture/direct_calls.h"
@@ -20,6 +21,20 @@ bool is_guarded_client(const std::vector<agent::GuardedPort>& guards, const agen
   return guard != nullptr && guard->exposure != model::Exposure::Open &&
          std::ranges::none_of(guard->exceptions,
                               [&](const net::IpNetwork& network) { return network.holds(client.client); });
+}
+
+// Those of any process, to the addresses that capture redirects.
+std::optional<std::vector<agent::Dials>> calls_to_captured_addresses(const Capture& capture,
+                                                                     const agent::CaptureScope& scope) {
+  const auto registered = capture.registered();
+  if (!registered || !registered->addresses_known) return std::nullopt;
+  std::set<net::Address> addresses;
+  for (const agent::RegisteredAddress& one : registered->addresses)
+    if (!one.udp && !scope.exempts(one.address.ip)) addresses.insert(one.address);
+  auto calls = agent::list_direct_calls([&](const net::Address& to) { return addresses.contains(to); },
+                                        capture.places().cgroup_root);
+  if (!calls.ok()) return std::nullopt;
+  return std::move(*calls);
 }
 
 std::string restart_command(const CaptureTarget& target) {
@@ -64,19 +79,30 @@ Status add_open_outsiders(const std::vector<agent::GuardedPort>& guards, std::ve
   return {};
 }
 
+HeldAddresses held_addresses(const Capture& capture, const CaptureStatus& status) {
+  if (status.captures.empty()) return {};
+  agent::CaptureScope scope;
+  for (const net::IpNetwork& network : status.exceptions) scope.exceptions.push_back(network.to_string());
+  const auto calls = calls_to_captured_addresses(capture, scope);
+  if (!calls) return {};
+  HeldAddresses held;
+  for (const CaptureState& one : status.captures) {
+    if (one.target.kind != CaptureTarget::Kind::Unit) continue;
+    scope.units = {one.target.name};
+    std::set<std::string>& addresses = held[one.target.to_string()];
+    for (const agent::Dials& call : *calls)
+      if (scope.covers(call.cgroup, call.uid)) addresses.insert(call.address);
+  }
+  return held;
+}
+
 std::string restart_advice(const Capture& capture, const CaptureTarget& target) {
   const std::string unchecked =
       fmt::format("Connections that {} already holds stay outside the mesh. If it is running, {}\n",
                   target.to_string(), restart_command(target));
-  const auto registered = capture.registered();
-  if (!registered || !registered->addresses_known) return unchecked;
   const agent::CaptureScope scope = capture.scope(target);
-  std::set<net::Address> addresses;
-  for (const agent::RegisteredAddress& one : registered->addresses)
-    if (!one.udp && !scope.exempts(one.address.ip)) addresses.insert(one.address);
-  auto calls = agent::list_direct_calls([&](const net::Address& to) { return addresses.contains(to); },
-                                        capture.places().cgroup_root);
-  if (!calls.ok()) return unchecked;
+  auto calls = calls_to_captured_addresses(capture, scope);
+  if (!calls) return unchecked;
   std::erase_if(*calls, [&](const agent::Dials& call) { return !scope.covers(call.cgroup, call.uid); });
   if (calls->empty()) return {};
   return fmt::format("{} still holds {}. Capture applies only to new connections, so {}\n",

@@ -144,12 +144,18 @@ class AdoptAndCapture:
         wait_until("the rule on the caller's host", lambda: self.b.http.json(
             "/v1/connect/intentions/check?source=jobs&destination=db")["Allowed"])
         status, out = self.adopt(self.b, unit("jobs"), "jobs", "--capture")
-        expect(status == 0 and f"systemctl restart {unit('jobs')}" in out, out)
+        held = f"connections to {':'.join(self.db)} stay outside the mesh: systemctl restart {unit('jobs')}"
+        expect(status == 0 and held in out, out)
         expect(f"To undo: meshctl capture off {unit('jobs')}; rm " in out, out)
         wait_until("a call through the mesh", self.callers_of_db)
         self.caller.stop(signal.SIGTERM)
         expect(self.callers_of_db() == {"jobs"}, self.callers_of_db())
         expect("failed" not in self.caller.log_text(), "a call failed")
+        restarted = self.b.host.start(in_unit("jobs", CALLER, *self.db), "jobs-again")
+        wait_until("a call after the restart", lambda: "hello" in restarted.log_text())
+        status, out = self.adopt(self.b, unit("jobs"), "jobs", "--capture")
+        expect(status == 0 and "systemctl restart" not in out, out)
+        restarted.stop(signal.SIGTERM)
 
     def an_idle_job_is_captured_for_its_next_start(self):
         systemctl, timer = Path(self.b.host.path("systemctl")), unit("nightly", "timer")

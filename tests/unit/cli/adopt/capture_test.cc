@@ -156,4 +156,22 @@ TEST_CASE("other denying services are a warning, but prevent the capture of a jo
   EXPECT(has(review_capture(web_server(), "wiki", facts).blockers.at(0), "an unidentified process"));
 }
 
+TEST_CASE("a record that may lack callers prevents the capture if some service would deny the unit") {
+  const auto review = [](const Result<model::FlowsResponse>& record, bool allowed = false) {
+    return review_capture(
+        web_server(), "wiki",
+        {.callees = {{.service = "billing", .allowed = allowed}}, .record_gaps = caller_gaps(record)});
+  };
+  model::FlowsResponse record;
+  EXPECT(has(review(record).blockers.at(0), "older release"));
+  EXPECT(has(review(error(Code::Timeout, "no leader")).blockers.at(0), "no leader"));
+  record.coverage = model::RecordCoverage{.gaps = {{.text = "paths", .paths_only = true}}};
+  EXPECT(review(record).blockers.empty());
+  record.coverage->gaps.push_back({.text = "db1 has failed"});
+  EXPECT(has(review(record).blockers.at(0), "(db1 has failed), and these services would deny it: billing"));
+  EXPECT(review(record).warnings.empty());
+  EXPECT(review(record, true).blockers.empty());
+  EXPECT(has(review(record, true).warnings.at(0), "db1 has failed"));
+}
+
 }  // namespace mesh::cli::adopt_capture_test
