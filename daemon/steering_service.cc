@@ -1,9 +1,8 @@
 #include "daemon/steering_service.h"
 
-#include <algorithm>
 #include <filesystem>
+#include <utility>
 
-#include "agent/state/local_config.h"
 #include "base/telemetry/log.h"
 #include "daemon/steer/capture_list.h"
 #include "net/host/cgroup_tree.h"
@@ -47,41 +46,29 @@ SteeringService::SteeringService(net::Loop& loop, MetricRegistry& metrics, const
 
 void SteeringService::reload(const model::Config& config) {
   declared_ = {config.services, config.service_settings};
-  (void)protect_declared();
-  configure_guards();
+  in_effect_ = agent::with_protections(declared_, *protections_, *local_addresses_);
+  registered_.configure(agent::guarded_definitions(declared_, in_effect_, *found_));
 }
 
 void SteeringService::on_view(const agent::AgentViewPtr& view) {
-  const agent::ProtectionsPtr& protections = view->local.protections();
-  if (protections == protections_) return;
-  protections_ = protections;
-  if (protect_declared()) configure_guards();
+  const agent::LocalState& local = view->local;
+  if (local.protections() == protections_ && local.local_addresses() == local_addresses_) return;
+  protections_ = local.protections();
+  local_addresses_ = local.local_addresses();
+  in_effect_ = agent::with_protections(declared_, *protections_, *local_addresses_);
+  update_guards();
 }
 
-// Returns whether guarded_ has changed. Open services stay in it, since they keep their ports out of ranges.
-bool SteeringService::protect_declared() {
-  const auto is_open = [](const auto& one) { return one.exposure == model::Exposure::Open; };
-  agent::DeclaredServices next = agent::with_protections(declared_, *protections_);
-  std::erase_if(next.settings, is_open);
-  if (next.settings.empty() && std::ranges::all_of(next.services, is_open)) next = {};
-  const bool changed = next.services != guarded_.services || next.settings != guarded_.settings;
-  guarded_ = std::move(next);
-  return changed;
-}
-
-void SteeringService::configure_guards() {
-  registered_.configure(agent::guarded_services(guarded_.services, guarded_.settings, *found_),
-                        !guarded_.settings.empty());
+// Configuring ends the writer's wait for the first addresses, so only a change may do it.
+void SteeringService::update_guards() {
+  agent::GuardedDefinitions guarded = agent::guarded_definitions(declared_, in_effect_, *found_);
+  if (guarded != registered_.guarded()) registered_.configure(std::move(guarded));
 }
 
 void SteeringService::set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found) {
-  const auto before = std::exchange(found_, found);
-  if (before == found) return;
+  if (std::exchange(found_, found) == found) return;
   registered_.set_found_addresses(found);
-  // Configuring ends the writer's wait for the first addresses, so only a change may do it.
-  const auto guarded = agent::guarded_services(guarded_.services, guarded_.settings, *found);
-  if (guarded != agent::guarded_services(guarded_.services, guarded_.settings, *before))
-    registered_.configure(guarded);
+  update_guards();
 }
 
 void SteeringService::set_container_capture(bool captures) {

@@ -66,8 +66,7 @@ class SteeringService final : public agent::SnapshotSource {
 
  private:
   void set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found);
-  [[nodiscard]] bool protect_declared();
-  void configure_guards();
+  void update_guards();
   void end_helper_wait();
   void update_rules();
   void take_senders(std::vector<UniqueFd> descriptors);
@@ -89,8 +88,8 @@ class SteeringService final : public agent::SnapshotSource {
   net::Timer helper_wait_;
   agent::DeclaredServices declared_;
   agent::ProtectionsPtr protections_ = std::make_shared<const agent::Protections>();
-  // With the protections, and without open settings. Empty if everything is open.
-  agent::DeclaredServices guarded_;
+  agent::LocalAddressesPtr local_addresses_ = std::make_shared<const agent::LocalAddresses>();
+  agent::DeclaredServices in_effect_;  // declared_ with the protections
   std::shared_ptr<const agent::AddressesByInstance> found_ =
       std::make_shared<const agent::AddressesByInstance>();
 };

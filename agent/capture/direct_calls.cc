@@ -77,6 +77,22 @@ Result<std::vector<Dials>> list_direct_calls(const AddressFilter& wanted, const 
   return calls;
 }
 
+std::vector<Dials> application_dials(std::vector<Dials> dials, const OwnAddresses& own,
+                                     const AgentProcess& agent) {
+  for (Dials& one : dials) {
+    const auto address = net::Address::parse(one.address);
+    one.same_host = address.ok() && !own.is_other_host(address->ip);
+  }
+  // Outside its unit, the agent may share a control group with applications. Their calls to other hosts
+  // count.
+  std::erase_if(dials, [&agent](const Dials& one) {
+    const std::string unit = unit_or_cgroup(one.cgroup);
+    return unit == "meshd.service" || unit == "meshd-server.service" ||
+           (one.same_host && one.cgroup == agent.cgroup && one.uid == agent.uid);
+  });
+  return dials;
+}
+
 bool is_captured_address(const proxy::RegisteredTable& table, const net::Address& address) {
   const auto is_same = [&](const proxy::RegisteredAddress& one) {
     return !one.udp && one.address == address;

@@ -23,6 +23,15 @@ using AddressFilter = std::function<bool(const net::Address&)>;
 [[nodiscard]] Result<std::vector<Dials>> list_direct_calls(const AddressFilter& wanted,
                                                            const std::string& cgroup_root);
 
+struct AgentProcess {
+  std::string cgroup{};  // as in Dials
+  std::uint32_t uid = 0;
+};
+// Sets Dials::same_host, and omits the agent's connections. It makes them for its proxy and its checks, and
+// to verify that a port is closed. Pure.
+[[nodiscard]] std::vector<Dials> application_dials(std::vector<Dials> dials, const OwnAddresses& own,
+                                                   const AgentProcess& agent);
+
 // Whether capture redirects TCP connections to this address.
 [[nodiscard]] bool is_captured_address(const proxy::RegisteredTable& table, const net::Address& address);
 

@@ -40,7 +40,8 @@ struct InboundCount {
   F(1, std::string, address, "Address", "with the port") \
   F(2, std::string, cgroup, "Cgroup", "")                \
   F(3, std::uint32_t, uid, "UID", "")                    \
-  F(4, std::uint64_t, connections, "Connections", "")
+  F(4, std::uint64_t, connections, "Connections", "")    \
+  F(5, bool, same_host, "SameHost", "the address is this host's; set by the agent")
 struct Dials {
   MESH_MESSAGE(Dials, MESH_DIALS_FIELDS)
 };
@@ -66,7 +67,8 @@ struct CaptureScope {
   F(3, ListOf<Dials>, dials, "Dials", "")                                                  \
   F(4, bool, dials_full, "DialsFull", "some were not counted")                             \
   F(5, std::string, dial_fault, "DialFault", "why the dials to Watched cannot be counted") \
-  F(6, CaptureScope, captures, "Captures", "")
+  F(6, CaptureScope, captures, "Captures", "")                                             \
+  F(7, std::string, inbound_fault, "InboundFault", "why Inbound could not be read")
 struct DirectCounts {
   MESH_MESSAGE(DirectCounts, MESH_DIRECT_COUNTS_FIELDS)
 };

@@ -26,10 +26,15 @@ std::vector<net::IpNetwork> common_networks(const std::vector<net::IpNetwork>& l
 }
 
 template <class Guard>
+void tighten_guard(Guard& guard, model::Exposure exposure, const std::vector<net::IpNetwork>& exceptions) {
+  if (exposure < guard.exposure) return;
+  guard.exceptions = exposure > guard.exposure ? exceptions : common_networks(guard.exceptions, exceptions);
+  guard.exposure = exposure;
+}
+
+template <class Guard>
 void tighten_guard(Guard& guard, const model::ServiceInstance& instance) {
-  if (instance.exposure < guard.exposure) return;
-  guard.exceptions = instance.exposure > guard.exposure ? exceptions_of(instance) : common_networks(guard.exceptions, exceptions_of(instance));
-  guard.exposure = instance.exposure;
+  tighten_guard(guard, instance.exposure, exceptions_of(instance));
 }
 
 FoundAddresses found_for(const model::ServiceDefinition& service, const AddressesByInstance& found) {
@@ -61,9 +66,26 @@ std::set<std::uint16_t> ports_of_open_services(const std::vector<model::ServiceD
   return ports;
 }
 
+// A range's listener tightens the guard that a protection has put on its port, but not one from the files.
+void add_listener_guards(const std::map<std::uint32_t, GuardedPort>& listeners, const std::vector<model::ServiceDefinition>& files,
+                         std::map<std::uint32_t, GuardedPort>& ports, std::map<PortAtAddress, GuardedPort>& overrides) {
+  if (listeners.empty()) return;
+  std::set<std::uint16_t> declared = ports_of_open_services(files);
+  for (const model::ServiceDefinition& service : files)
+    if (service.exposure != model::Exposure::Open)
+      for (const model::ServicePort& port : model::instance_of(service, model::NodeId()).ports) declared.insert(port.port);
+  for (const auto& [key, listener] : listeners) {
+    if (declared.contains(listener.port) || (ports.size() >= kGuardedPortsMax && !ports.contains(key))) continue;
+    tighten_guard(ports.try_emplace(key, GuardedPort{.port = listener.port}).first->second, listener.exposure, listener.exceptions);
+    for (auto& [at, guard] : overrides)
+      if (at.first == key) tighten_guard(guard, listener.exposure, listener.exceptions);
+  }
+}
+
 }  // namespace
 
-std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinition>& services, const AddressesByInstance& found) {
+std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinition>& services, const AddressesByInstance& found,
+                                       const std::vector<model::ServiceDefinition>& files) {
   std::map<PortAtAddress, GuardedPort> overrides;
   for (const model::ServiceDefinition& service : services)
     for (const auto& [key, ip] : spared_addresses(service, found))
@@ -89,16 +111,15 @@ std::vector<GuardedPort> guarded_ports(const std::vector<model::ServiceDefinitio
         if (at.first == port.key() && !spared.contains(at)) tighten_guard(guard, instance);
     }
   }
-  const std::set<std::uint16_t> open = ports_of_open_services(services);
-  for (const auto& listener : listeners)
-    if (ports.size() < kGuardedPortsMax && !open.contains(listener.second.port)) ports.insert(listener);
+  add_listener_guards(listeners, files, ports, overrides);
   std::vector<GuardedPort> out;
   for (auto& [key, port] : ports) out.push_back(std::move(port));
   for (auto& [at, guard] : overrides) out.push_back(std::move(guard));
   return out;
 }
 
-std::vector<GuardedProcess> guarded_processes(const std::vector<model::ServiceDefinition>& services) {
+std::vector<GuardedProcess> guarded_processes(const std::vector<model::ServiceDefinition>& services,
+                                              const std::vector<model::ServiceDefinition>& files) {
   std::vector<GuardedProcess> out;
   for (const model::ServiceDefinition& service : services) {
     model::PortRanges ranges = model::port_ranges_of(service);
@@ -112,7 +133,7 @@ std::vector<GuardedProcess> guarded_processes(const std::vector<model::ServiceDe
     guard.ranges = model::merged(std::move(ranges));
     tighten_guard(guard, instance);
   }
-  for (const std::uint16_t port : ports_of_open_services(services))
+  for (const std::uint16_t port : ports_of_open_services(files))
     for (GuardedProcess& guard : out) model::remove_port(guard.ranges, port);
   std::erase_if(out, [](const GuardedProcess& guard) { return guard.ranges.empty(); });
   return out;

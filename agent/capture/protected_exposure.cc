@@ -1,6 +1,7 @@
 #include "agent/capture/protected_exposure.h"
 
 #include <algorithm>
+#include <iterator>
 
 #include "agent/capture/exposure.h"
 #include "agent/state/local_config.h"
@@ -30,7 +31,8 @@ bool identifies_ports(const model::ServiceDefinition& settings) {
          (!settings.ports.empty() && settings.ports[0].port != 0);
 }
 
-DeclaredServices with_protections(DeclaredServices declared, const Protections& protections) {
+DeclaredServices with_protections(DeclaredServices declared, const Protections& protections,
+                                  const LocalAddresses& local) {
   if (protections.empty()) return declared;
   std::size_t ports = guarded_ports(guarded_services(declared.services, declared.settings, {})).size();
   const auto protect = [&](model::ServiceDefinition& definition) {
@@ -47,10 +49,28 @@ DeclaredServices with_protections(DeclaredServices declared, const Protections& 
     definition = std::move(changed);
   };
   for (model::ServiceDefinition& service : declared.services)
-    if (service.netns.empty()) protect(service);
+    if (service.netns.empty() && is_local_address(local, service.address)) protect(service);
   for (model::ServiceDefinition& entry : declared.settings)
     if (identifies_ports(entry)) protect(entry);
   return declared;
+}
+
+// Open services stay in both lists, since they keep their ports out of ranges. Open settings do not, and
+// neither do the ports that are found only because a protection applies.
+GuardedDefinitions guarded_definitions(DeclaredServices declared, DeclaredServices in_effect,
+                                       const AddressesByInstance& found) {
+  const auto is_open = [](const auto& one) { return one.exposure == model::Exposure::Open; };
+  std::erase_if(in_effect.settings, is_open);
+  if (in_effect.settings.empty() && std::ranges::all_of(in_effect.services, is_open)) return {};
+  std::erase_if(declared.settings, is_open);
+  std::vector<model::ServiceDefinition> open;
+  std::ranges::copy_if(declared.services, std::back_inserter(open), is_open);
+  std::erase_if(declared.services, is_open);
+  GuardedDefinitions out{.services = guarded_services(in_effect.services, in_effect.settings, found),
+                         .files = guarded_services(declared.services, declared.settings, found),
+                         .finds_ports = !in_effect.settings.empty()};
+  std::ranges::move(open, std::back_inserter(out.files));
+  return out;
 }
 
 }  // namespace mesh::agent

@@ -14,12 +14,12 @@ RegisteredWriter::RegisteredWriter(net::Loop& loop, MetricRegistry& metrics, con
       addresses_(metrics.gauge({.name = "meshd_registered_addresses", .help = "Service addresses that transparent capture redirects into the mesh."})),
       timer_(loop, [this] { write(); }) {}
 
-void RegisteredWriter::configure(const std::vector<model::ServiceDefinition>& services, bool finds_ports) {
+void RegisteredWriter::configure(agent::GuardedDefinitions guarded) {
   const auto is_guarded = [](const model::ServiceDefinition& one) { return one.exposure != model::Exposure::Open; };
   const auto is_scoped = [&](const model::ServiceDefinition& one) { return is_guarded(one) && one.exposure_scope == model::ExposureScope::Service; };
-  guarded_ = std::ranges::any_of(services, is_guarded) ? services : std::vector<model::ServiceDefinition>();
-  guards_ = agent::guarded_ports(guarded_, *found_);
-  const bool waits = found_->empty() && (finds_ports || std::ranges::any_of(guarded_, is_scoped));
+  guarded_ = std::move(guarded);
+  guards_ = agent::guarded_ports(guarded_.services, *found_, guarded_.files);
+  const bool waits = found_->empty() && (guarded_.finds_ports || std::ranges::any_of(guarded_.services, is_scoped));
   timer_.start_after(waits ? kForeignAddressWait : Duration::zero());
   held_until_ = waits ? timer_.deadline() : MonoTime{};
 }
@@ -28,7 +28,7 @@ void RegisteredWriter::set_found_addresses(const std::shared_ptr<const agent::Ad
   if (found == found_) return;
   found_ = found;
   if (!found_->empty()) held_until_ = {};
-  auto guards = agent::guarded_ports(guarded_, *found_);
+  auto guards = agent::guarded_ports(guarded_.services, *found_, guarded_.files);
   if (guards == guards_) return;
   guards_ = std::move(guards);
   timer_.start_after(Duration::zero());
@@ -61,7 +61,7 @@ void RegisteredWriter::update(const agent::AgentView& view) {
 void RegisteredWriter::write() {
   agent::Registered registered{.agent_cgroup = net::cgroup_path_of("self").value_or(""), .addresses = feed_.addresses(), .guards = guards_,
                                .addresses_known = addresses_known_, .mesh_destinations_only = mesh_destinations_only_,
-                               .ranges = feed_.ranges(), .processes = agent::guarded_processes(guarded_)};
+                               .ranges = feed_.ranges(), .processes = agent::guarded_processes(guarded_.services, guarded_.files)};
   addresses_.set(static_cast<double>(registered.addresses.size()));
   // Whoever runs meshd-steer reads it; the catalog is no secret on this host.
   auto job = [path = path_, registered = std::move(registered)] { return write_file_atomic(path, agent::to_text(registered), {.mode = 0644}); };

@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "agent/capture/protected_exposure.h"
 #include "agent/capture/registered_feed.h"
 #include "agent/view.h"
 #include "base/telemetry/metrics.h"
@@ -26,8 +27,9 @@ class RegisteredWriter {
   RegisteredWriter(net::Loop& loop, MetricRegistry& metrics, const std::string& run_folder);
 
   // Guarded ports are written immediately, even before there is a catalog.
-  // With `finds_ports`, the found addresses may add some, so the previous file stays for kForeignAddressWait.
-  void configure(const std::vector<model::ServiceDefinition>& services, bool finds_ports = false);
+  // If the found addresses may add some, the previous file stays for kForeignAddressWait.
+  void configure(agent::GuardedDefinitions guarded);
+  [[nodiscard]] const agent::GuardedDefinitions& guarded() const { return guarded_; }
   void set_found_addresses(const std::shared_ptr<const agent::AddressesByInstance>& found);
   // Whether this host has capture or egress rules. In a large site, other hosts do not track addresses.
   // Returns true if update() must be called.
@@ -47,7 +49,7 @@ class RegisteredWriter {
   std::string path_;
   Gauge addresses_;
   agent::RegisteredFeed feed_;
-  std::vector<model::ServiceDefinition> guarded_;  // the configured services, unless all are open
+  agent::GuardedDefinitions guarded_;
   std::shared_ptr<const agent::AddressesByInstance> found_ = std::make_shared<const agent::AddressesByInstance>();
   std::vector<agent::GuardedPort> guards_;
   bool has_rules_ = false;

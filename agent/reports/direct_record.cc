@@ -56,10 +56,12 @@ DirectRecord::DirectRecord(StoredDirectRecord stored)
       counting_(std::move(stored.counting)),
       watched_(std::move(stored.watched)),
       watched_hash_(stored.watched_hash),
-      lost_at_(stored.lost_at) {
+      lost_at_(stored.lost_at),
+      boot_id_(std::move(stored.boot_id)),
+      sampled_at_(stored.sampled_at) {
   for (const model::DirectFlow& row : stored.clients) clients_[{row.destination, row.address}] = row;
   for (const DirectCaller& row : stored.callers)
-    callers_[{row.flow.destination, row.flow.unit, row.uid}] = row;
+    callers_[{row.flow.destination, row.flow.unit, row.uid, row.flow.same_host}] = row;
 }
 
 StoredDirectRecord DirectRecord::stored() const {
@@ -71,6 +73,8 @@ StoredDirectRecord DirectRecord::stored() const {
   out.watched = watched_;
   out.watched_hash = watched_hash_;
   out.lost_at = lost_at_;
+  out.boot_id = boot_id_;
+  out.sampled_at = sampled_at_;
   return out;
 }
 
@@ -118,10 +122,10 @@ model::DirectFlow& DirectRecord::see_client(const ClientKey& key, WallTime now) 
 }
 
 model::DirectFlow& DirectRecord::see_caller(const std::string& service, const Dials& dials, WallTime now) {
-  const CallerKey key{service, unit_or_cgroup(dials.cgroup), dials.uid};
+  const CallerKey key{service, unit_or_cgroup(dials.cgroup), dials.uid, dials.same_host};
   if (!callers_.contains(key)) make_room(callers_, now);
   DirectCaller& caller = callers_[key];
-  std::tie(caller.flow.destination, caller.flow.unit, caller.uid) = key;
+  std::tie(caller.flow.destination, caller.flow.unit, caller.uid, caller.flow.same_host) = key;
   caller.cgroup = dials.cgroup;
   caller.address = dials.address;
   see(caller.flow, now);
@@ -133,6 +137,22 @@ void DirectRecord::set_open(model::DirectFlow& flow, std::uint64_t open) {
   if (flow.open != open) ++revision_;
   flow.open = static_cast<std::uint32_t>(open);
   flow.count = std::max(flow.count, flow.refused + open);
+}
+
+void DirectRecord::begin_sample(const std::string& boot_id, const GuardedServices& services, WallTime now) {
+  const WallTime before = std::exchange(sampled_at_, now);
+  const bool rebooted = !boot_id.empty() && !boot_id_.empty() && boot_id != boot_id_;
+  const bool interrupted =
+      before != WallTime{} && now - before > (rebooted ? kRebootPauseMax : kIdleCounterLifetime);
+  if (rebooted) counters_.clear();
+  if (interrupted) counting_.clear();
+  // The stored time may lag by this much. A host whose ports are all closed has less to lose, and writes
+  // less.
+  const Duration precision = services.counts() ? Duration(minutes(1)) : Duration(hours(1));
+  if (now.time_since_epoch() / precision != before.time_since_epoch() / precision) ++revision_;
+  if (boot_id.empty() || boot_id == boot_id_) return;
+  boot_id_ = boot_id;
+  added_at_ = ++revision_;
 }
 
 void DirectRecord::add_counters(const std::vector<InboundCount>& counters, const GuardedServices& services,
@@ -176,7 +196,7 @@ void DirectRecord::set_open_calls(std::span<const Dials> calls, const WatchedSer
   std::map<CallerKey, std::uint64_t> open;
   for (const Dials& one : calls)
     for (const std::string& service : services_watched_at(services, one.address))
-      open[{service, see_caller(service, one, now).unit, one.uid}] += one.connections;
+      open[{service, see_caller(service, one, now).unit, one.uid, one.same_host}] += one.connections;
   for (auto& [key, caller] : callers_) set_open(caller.flow, open[key]);
 }
 
@@ -216,11 +236,12 @@ void DirectRecord::forget(WallTime before) {
 }
 
 std::vector<model::DirectFlow> DirectRecord::rows() const {
-  std::map<std::tuple<std::string, std::string, std::string>, model::DirectFlow> by_unit;
+  std::map<std::tuple<std::string, std::string, std::string, bool>, model::DirectFlow> by_unit;
   for (const auto& [key, caller] : callers_) {
     const model::DirectFlow& flow = caller.flow;
     if (flow.source.empty()) continue;
-    const auto [sum, is_first] = by_unit.try_emplace({flow.destination, flow.unit, flow.source}, flow);
+    const auto [sum, is_first] =
+        by_unit.try_emplace({flow.destination, flow.unit, flow.source, flow.same_host}, flow);
     if (!is_first) add_direct_row(sum->second, flow);
   }
   std::vector<model::DirectFlow> out;

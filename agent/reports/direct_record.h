@@ -18,6 +18,10 @@
 namespace mesh::agent {
 
 inline constexpr std::size_t kDirectRowsMax = 1024;  // in each direction
+// A reboot resets the kernel's counters. If they were last read longer ago than this, counting starts again.
+inline constexpr Duration kRebootPauseMax = minutes(5);
+// nftables forgets a client after this long without a connection.
+inline constexpr Duration kIdleCounterLifetime = hours(7 * 24);
 
 // The latest process of one user in one unit that connected to a service.
 #define MESH_DIRECT_CALLER_FIELDS(F)        \
@@ -43,7 +47,9 @@ struct Counting {
   F(4, MapOf<Counting>, counting, "Counting", "by service")                       \
   F(5, ListOf<model::WatchedAddress>, watched, "Watched", "")                     \
   F(6, std::uint64_t, watched_hash, "WatchedHash", "")                            \
-  F(7, WallTime, lost_at, "LostAt", "")
+  F(7, WallTime, lost_at, "LostAt", "")                                           \
+  F(8, std::string, boot_id, "BootID", "to which Counters belong")                \
+  F(9, WallTime, sampled_at, "SampledAt", "when Counters were last read")
 struct StoredDirectRecord {
   MESH_MESSAGE(StoredDirectRecord, MESH_STORED_DIRECT_RECORD_FIELDS)
 };
@@ -59,6 +65,9 @@ class DirectRecord {
   [[nodiscard]] WatchedServices watched() const;  // without invalid entries
   [[nodiscard]] std::uint64_t watched_hash() const { return watched_hash_; }
 
+  // Call this before each add_counters(). If the kernel may have dropped counters that were never read, the
+  // counted period of every service starts again. `boot_id` is empty if it is unknown.
+  void begin_sample(const std::string& boot_id, const GuardedServices& services, WallTime now);
   // Adds what the kernel has counted since the previous call.
   void add_counters(const std::vector<InboundCount>& counters, const GuardedServices& services,
                     const std::set<std::uint32_t>& denied, WallTime now);
@@ -74,7 +83,7 @@ class DirectRecord {
   void note_loss(WallTime now);
   void forget(WallTime before);
 
-  // A unit has one row for each destination and source.
+  // A unit has one row for each destination and source, and another if it also calls its own host.
   [[nodiscard]] std::vector<model::DirectFlow> rows() const;
   [[nodiscard]] WallTime lost_at() const { return lost_at_; }
   [[nodiscard]] std::uint64_t revision() const { return revision_; }
@@ -82,8 +91,9 @@ class DirectRecord {
   [[nodiscard]] std::uint64_t added_at() const { return added_at_; }
 
  private:
-  using ClientKey = std::pair<std::string, std::string>;                  // destination and address
-  using CallerKey = std::tuple<std::string, std::string, std::uint32_t>;  // destination, unit and user
+  using ClientKey = std::pair<std::string, std::string>;  // destination and address
+  using CallerKey =
+      std::tuple<std::string, std::string, std::uint32_t, bool>;  // destination, unit, user and same_host
 
   model::DirectFlow& see_client(const ClientKey& key, WallTime now);
   model::DirectFlow& see_caller(const std::string& service, const Dials& dials, WallTime now);
@@ -99,6 +109,8 @@ class DirectRecord {
   std::vector<model::WatchedAddress> watched_;
   std::uint64_t watched_hash_ = 0;
   WallTime lost_at_{};
+  std::string boot_id_;
+  WallTime sampled_at_{};
   std::uint64_t revision_ = 0;
   std::uint64_t added_at_ = 0;
 };

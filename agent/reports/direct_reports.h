@@ -24,9 +24,9 @@ class DirectReports {
   [[nodiscard]] std::vector<model::DirectFlow> take(std::span<const model::DirectFlow> rows, bool whole);
 
  private:
-  using Key = std::tuple<std::string, std::string, std::string, std::string>;
+  using Key = std::tuple<std::string, std::string, std::string, std::string, bool>;
   static Key key(const model::DirectFlow& row) {
-    return {row.destination, row.address, row.unit, row.source};
+    return {row.destination, row.address, row.unit, row.source, row.same_host};
   }
 
   std::map<Key, model::DirectFlow> reported_;

@@ -33,17 +33,31 @@ ListenersByPort index_listeners(const HostSockets& sockets) {
   return index;
 }
 
-// Where the agent connects to the instance. Nothing if that is not on this host's network.
-std::optional<net::IpAddress> application_ip(const LocalState& local, const LocalService& service,
-                                             const OwnAddresses& own) {
-  if (service.in_namespace) return std::nullopt;
-  const std::string& address = service.instance.address;
-  if (address.empty() || model::same_name(address, "localhost")) return net::IpAddress::loopback();
-  const std::string resolved = local.host_address(address);
-  const auto ip = net::IpAddress::parse(resolved.empty() ? address : resolved);
-  if (!ip.ok() || own.is_other_host(*ip)) return std::nullopt;
-  return ip->is_any() ? net::IpAddress::loopback() : *ip;
-}
+// The ports that the services with Exposure::Mesh close, also for other services that use them.
+class ClosedPorts {
+ public:
+  explicit ClosedPorts(const LocalState& local) {
+    for (const LocalService* service : local.claim_holders()) {
+      if (service->instance.exposure != Exposure::Mesh || service->in_namespace) continue;
+      for (const std::uint32_t key : guard_keys_of(service->instance)) declared_.insert(key);
+      const auto found = local.found_addresses()->find(service->instance.id);
+      if (found != local.found_addresses()->end())
+        in_ranges_.insert(found->second.range_listeners.begin(), found->second.range_listeners.end());
+    }
+  }
+
+  // As in guarded_ports().
+  [[nodiscard]] bool has_port_of_another(const LocalService& service, std::uint32_t key) const {
+    if (service.instance.exposure == Exposure::Mesh) return false;
+    const bool is_local_file = service.source == Source::File && service.instance.address.empty();
+    const bool leaves_ranges = is_local_file || service.declared_exposure().exposure != Exposure::Open;
+    return declared_.contains(key) || (!leaves_ranges && in_ranges_.contains(key));
+  }
+
+ private:
+  std::set<std::uint32_t> declared_;
+  std::set<std::uint32_t> in_ranges_;
+};
 
 // Another application may use the same port at another address.
 PortReach reach_of_port(const std::vector<const net::SocketEntry*>& listeners, const net::IpAddress& dialed) {
@@ -150,23 +164,50 @@ void add_local_ports(PortSummary& summary, const LocalService& service, const ne
 
 }  // namespace
 
+std::optional<net::IpAddress> application_ip(const LocalState& local, const std::string& address,
+                                             const OwnAddresses& own) {
+  if (address.empty() || model::same_name(address, "localhost")) return net::IpAddress::loopback();
+  const std::string resolved = local.host_address(address);
+  const auto ip = net::IpAddress::parse(resolved.empty() ? address : resolved);
+  if (!ip.ok() || own.is_other_host(*ip)) return std::nullopt;
+  return ip->is_any() ? net::IpAddress::loopback() : *ip;
+}
+
 std::vector<ServicePortState> port_states(const LocalState& local, const ConfirmedGuards& guards,
                                           const HostSockets& sockets) {
   const ListenersByPort listeners = index_listeners(sockets);
+  const ClosedPorts closed(local);
   std::map<std::string, PortSummary> summaries;
   for (const auto& [id, service] : local.services()) {
     if (service.socket_path.empty() && guard_keys_of(service.instance).empty()) continue;
     PortSummary& summary = summaries[model::fold_name(service.instance.name)];
     summary.add_declared(service.declared_exposure().exposure);
-    if (const auto ip = application_ip(local, service, sockets.own))
-      add_local_ports(summary, service, *ip, guards, listeners);
-    else
+    summary.add_fault(sockets.failure);
+    const auto ip = application_ip(local, service.instance.address, sockets.own);
+    if (!ip || service.in_namespace) {
       add_unguardable(summary, service);
+      continue;
+    }
+    add_local_ports(summary, service, *ip, guards, listeners);
+    for (const std::uint32_t key : guard_keys_of(service.instance))
+      if (closed.has_port_of_another(service, key)) summary.add_declared(Exposure::Mesh);
   }
   std::vector<ServicePortState> states;
   states.reserve(summaries.size());
   for (const auto& [name, summary] : summaries) states.push_back(summary.finish(name));
   return states;
+}
+
+std::vector<model::HostPorts> reported_ports(std::vector<ServicePortState> states,
+                                             const std::string& count_fault) {
+  std::vector<model::HostPorts> rows;
+  for (ServicePortState& state : states) {
+    model::HostPorts& row = rows.emplace_back(std::move(state.ports));
+    if (count_fault.empty()) continue;
+    row.counted_since = {};
+    if (row.exposure == Exposure::Count && row.fault.empty()) row.fault = count_fault;
+  }
+  return rows;
 }
 
 GuardedServices::GuardedServices(const LocalState& local) {

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -26,6 +27,7 @@ struct HostSockets {
   OwnAddresses own;
   std::vector<net::SocketEntry> tcp{};  // listeners
   std::vector<net::SocketEntry> udp{};
+  std::string failure{};  // why they could not be listed
 };
 
 struct ServicePortState {
@@ -34,10 +36,20 @@ struct ServicePortState {
   std::uint64_t counting_hash = 0;
 };
 
+// Where the agent connects to a service with this address. Nothing if that is not on this host's network, or
+// if the address is a name that has not been resolved.
+[[nodiscard]] std::optional<net::IpAddress> application_ip(const LocalState& local,
+                                                           const std::string& address,
+                                                           const OwnAddresses& own);
+
 // One for each service that has a port or a Unix socket, sorted by folded name.
 [[nodiscard]] std::vector<ServicePortState> port_states(const LocalState& local,
                                                         const ConfirmedGuards& guards,
                                                         const HostSockets& sockets);
+
+// The rows to report. `count_fault` is why direct connections are not being recorded, or empty.
+[[nodiscard]] std::vector<model::HostPorts> reported_ports(std::vector<ServicePortState> states,
+                                                           const std::string& count_fault);
 
 // Which services the counted and closed ports belong to.
 class GuardedServices {

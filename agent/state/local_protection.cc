@@ -22,7 +22,9 @@ PortExposure LocalService::declared_exposure() const {
 void LocalState::protect(LocalService& service) const {
   if (!service.has_file_ports()) return;
   const PortExposure declared = service.declared_exposure();
-  const PortExposure wanted = protected_exposure(declared, *protections_, service.instance.name);
+  const PortExposure wanted = is_local_address(*local_addresses_, file_address(service))
+                                  ? protected_exposure(declared, *protections_, service.instance.name)
+                                  : declared;
   service.unprotected = wanted == declared ? nullptr : std::make_shared<const PortExposure>(declared);
   service.instance.exposure = wanted.exposure;
   service.instance.exposure_except = wanted.except;
@@ -30,6 +32,15 @@ void LocalState::protect(LocalService& service) const {
 
 void LocalState::set_protections(ProtectionsPtr protections) {
   protections_ = std::move(protections);
+  protect_all();
+}
+
+void LocalState::set_local_addresses(LocalAddressesPtr addresses) {
+  local_addresses_ = std::move(addresses);
+  protect_all();
+}
+
+void LocalState::protect_all() {
   const Services before = services_;
   for (const auto& [id, service] : before) {
     LocalService next = service;

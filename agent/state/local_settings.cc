@@ -125,6 +125,23 @@ Status LocalState::configure_settings(const std::vector<model::ServiceDefinition
   return {};
 }
 
+// A registration's own address does not count, or an API client could open the ports that a file declares.
+std::string LocalState::file_address(const LocalService& service) const {
+  if (!service.settings) return service.instance.address;
+  if (!settings_ || settings_->by_name.contains(service.instance.name)) return {};
+  const auto defined = settings_->by_id.find(service.instance.id);
+  return defined != settings_->by_id.end() ? defined->second.address : std::string();
+}
+
+std::set<std::string> LocalState::protected_addresses() const {
+  std::set<std::string> addresses;
+  if (!settings_ || protections_->empty()) return addresses;
+  for (const auto& [id, service] : settings_->by_id)
+    if (!service.address.empty() && protections_->contains(model::fold_name(service.name)))
+      addresses.insert(service.address);
+  return addresses;
+}
+
 void LocalState::protect_reservations() {
   if (!settings_ || settings_->reservations.empty()) return;
   auto next = std::make_shared<Settings>(*settings_);

@@ -31,11 +31,6 @@ MESH_MESSAGE_TABLE(LocalStoreHeader, MESH_LOCAL_STORE_HEADER_FIELDS)
 
 constexpr RecordFileKind kStoreReserveKind{.magic = "meshlocr", .version = 1, .appendable = true};
 
-std::string read_boot_id() {
-  const auto id = read_file("/proc/sys/kernel/random/boot_id", ByteCount{64});
-  return id.ok() ? *id : std::string();
-}
-
 RecordFileWriter store_writer(const LocalState& local, WallTime saved_at, std::string_view boot_id = {}) {
   RecordFileWriter writer(kStoreKind);
   LocalStoreHeader header;
@@ -241,6 +236,11 @@ class LocalStore::Files {
   std::uint64_t generation_ = 0;
   bool has_copy_ = false;  // the newest slot may hold one
 };
+
+std::string read_boot_id() {
+  const auto id = read_file("/proc/sys/kernel/random/boot_id", ByteCount{64});
+  return id.ok() ? *id : std::string();
+}
 
 Bytes encode_local_store(const LocalState& local, WallTime saved_at, std::string_view boot_id) {
   RecordFileWriter writer = store_writer(local, saved_at, boot_id);

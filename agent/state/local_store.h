@@ -74,6 +74,7 @@ struct StoredLocal {
 };
 
 // boot_id identifies the current boot of the host, and is empty if unknown.
+[[nodiscard]] std::string read_boot_id();
 [[nodiscard]] Bytes encode_local_store(const LocalState& local, WallTime saved_at, std::string_view boot_id = {});
 // Errors: Corrupt, Unsupported (another layout), Precondition (of another node).
 [[nodiscard]] Result<StoredLocal> parse_local_store(ByteView file, const model::NodeId& node_id, std::string_view boot_id = {});

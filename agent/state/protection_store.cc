@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "agent/reports/host_ports.h"
 #include "agent/state/record_file.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
@@ -11,11 +12,13 @@ namespace mesh::agent {
 namespace {
 
 constexpr RecordFileKind kProtectionFile{.magic = "meshprot", .version = 1};
+constexpr Duration kOwnAddressesRest = seconds(1);
 
 #define MESH_STORED_PROTECTIONS_FIELDS(F)        \
   F(1, std::string, cluster_id, "ClusterID", "") \
   F(2, std::uint64_t, index, "Index", "")        \
-  F(3, Protections, services, "Services", "")
+  F(3, Protections, services, "Services", "")    \
+  F(4, ListOf<std::string>, local_addresses, "LocalAddresses", "")
 struct StoredProtections {
   MESH_MESSAGE(StoredProtections, MESH_STORED_PROTECTIONS_FIELDS)
 };
@@ -60,6 +63,7 @@ void ProtectionStore::open(net::WorkQueue& disk, const std::string& data_dir, st
   }
   if (!stored.ok() || stored->cluster_id != cluster_id_) return;
   index_ = stored->index;
+  local_addresses_ = {stored->local_addresses.begin(), stored->local_addresses.end()};
   protections_ = std::make_shared<const Protections>(std::move(stored->services));
 }
 
@@ -80,6 +84,27 @@ bool ProtectionStore::follow(const model::Catalog& catalog, MonoTime fresh_at) {
   return changed;
 }
 
+bool ProtectionStore::locate(LocalState& local, MonoTime now) {
+  LocalAddresses found = local.protected_addresses();
+  std::erase_if(found, [&](const std::string& address) { return !is_local(local, address, now); });
+  if (found != local_addresses_) {
+    local_addresses_ = found;
+    save();
+  }
+  if (found == *local.local_addresses()) return false;
+  local.set_local_addresses(std::make_shared<const LocalAddresses>(std::move(found)));
+  return true;
+}
+
+bool ProtectionStore::is_local(const LocalState& local, const std::string& address, MonoTime now) {
+  if (local_addresses_.contains(address) && !local.has_resolved(address)) return true;
+  if (!own_read_at_ || now >= *own_read_at_ + kOwnAddressesRest) {
+    own_read_at_ = now;
+    if (auto own = OwnAddresses::read(); own.ok()) own_ = std::move(*own);
+  }
+  return application_ip(local, address, own_).has_value();
+}
+
 // After a failure, the next change or heartbeat of the catalog repeats the write.
 void ProtectionStore::save() {
   if (disk_ == nullptr) return;
@@ -87,6 +112,7 @@ void ProtectionStore::save() {
   stored.cluster_id = cluster_id_;
   stored.index = index_;
   stored.services = *protections_;
+  stored.local_addresses = {local_addresses_.begin(), local_addresses_.end()};
   disk_->run_latest(
       path_, [all = std::move(stored), path = path_] { return write_protections(all, path); },
       [this](const Status& written) {

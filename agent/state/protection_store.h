@@ -7,7 +7,9 @@
 #include <optional>
 #include <string>
 
+#include "agent/capture/direct_connections.h"
 #include "agent/capture/protected_exposure.h"
+#include "agent/state/local_state.h"
 #include "model/catalog/catalog.h"
 #include "net/loop/work_queue.h"
 
@@ -26,8 +28,13 @@ class ProtectionStore {
   // Returns whether protections() has changed. `fresh_at` is when the catalog was last current.
   bool follow(const model::Catalog& catalog, MonoTime fresh_at);
   [[nodiscard]] const ProtectionsPtr& protections() const { return protections_; }
+  // Gives `local` those of its protected_addresses() that lead to this host, and returns whether they have
+  // changed. One that did so before still counts while a name is unresolved or an IP address is unassigned,
+  // as during a boot.
+  bool locate(LocalState& local, MonoTime now);
 
  private:
+  [[nodiscard]] bool is_local(const LocalState& local, const std::string& address, MonoTime now);
   void save();
 
   MonoTime trusted_from_;
@@ -37,6 +44,9 @@ class ProtectionStore {
   ProtectionsPtr protections_ = std::make_shared<const Protections>();
   std::uint64_t index_ = 0;                       // of the catalog in which they last changed
   std::optional<std::uint64_t> intentions_hash_;  // of the catalog that was last read
+  LocalAddresses local_addresses_;
+  OwnAddresses own_{std::set<net::IpAddress>()};
+  std::optional<MonoTime> own_read_at_;
   bool unsaved_ = false;
 };
 

@@ -11,9 +11,9 @@
 namespace mesh::steer {
 namespace {
 
-constexpr std::size_t kNftOutsidersMax = 1024;  // the size of each set in nft_exposure.cc
-
-void add_inbound_counts(const std::string& bpf_folder, agent::DirectCounts& counts) {
+Status add_inbound_counts(const std::string& bpf_folder, agent::DirectCounts& counts) {
+  MESH_TRY(in_nftables, nft_outsiders());
+  MESH_TRY(in_bpf, ExposureGuard(bpf_folder).bpf_outsiders());
   std::map<std::pair<net::IpAddress, std::uint32_t>, agent::InboundCount> merged;
   const auto entry_of = [&merged](const Outsider& one) -> agent::InboundCount& {
     const std::uint32_t port = agent::GuardedPort{.port = one.port, .udp = one.udp}.key();
@@ -22,13 +22,12 @@ void add_inbound_counts(const std::string& bpf_folder, agent::DirectCounts& coun
     entry.port = port;
     return entry;
   };
-  const auto in_nftables = nft_outsiders();
-  const auto in_bpf = ExposureGuard(bpf_folder).bpf_outsiders();
   for (const Outsider& one : in_nftables) entry_of(one).nftables = one.connections;
   for (const Outsider& one : in_bpf) entry_of(one).bpf = one.connections;
   for (auto& [key, entry] : merged) counts.inbound.push_back(std::move(entry));
-  // The BPF map evicts an old client for a new one, but a full set rejects it.
-  counts.inbound_full = in_bpf.empty() && in_nftables.size() >= kNftOutsidersMax;
+  // A full set rejects new clients, and BPF does not see those whose connections NAT forwards.
+  counts.inbound_full = has_full_set(in_nftables);
+  return {};
 }
 
 void add_taken_dials(const DialHook::Taken& taken, const Backend& backend, agent::DirectCounts& counts) {
@@ -60,7 +59,8 @@ agent::DirectCounts DirectCounter::respond(const agent::CountsRequest& request, 
                                            const Backend& backend, MonoTime now) {
   agent::DirectCounts counts;
   counts.captures = capture.scope();
-  if (request.inbound) add_inbound_counts(capture.places().bpf_folder, counts);
+  const Status read = request.inbound ? add_inbound_counts(capture.places().bpf_folder, counts) : Status();
+  if (!read.ok()) counts.inbound_fault = "meshd-steer cannot read its counters: " + read.error().message;
   if (!request.dials) return counts;
   requested_at_ = now;
   if (hook_) add_taken_dials(hook_->take(), backend, counts);

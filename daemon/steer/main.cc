@@ -210,7 +210,9 @@ Status status(const cli::Parsed& parsed) {
   const bool redirected = nft_present();
   const Mode mode = now.attached ? Mode::SkLookup : redirected ? Mode::Nftables : Mode::None;
   const bool helper = helper_answers(socket_path(parsed));
-  std::vector<Outsider> outsiders = ExposureGuard(bpf_folder(parsed)).outsiders();
+  const auto counted = ExposureGuard(bpf_folder(parsed)).outsiders();
+  if (!counted.ok()) print(stderr, fmt::format("meshd-steer: counted connections are not shown: {}\n", counted.error().message));
+  std::vector<Outsider> outsiders = counted.ok() ? *counted : std::vector<Outsider>();
   if (const auto registered = Capture(places_of(parsed)).registered())
     if (const Status listed = add_open_outsiders(registered->guards, outsiders); !listed.ok())
       print(stderr, fmt::format("meshd-steer: open connections are not shown: {}\n", listed.error().message));

@@ -139,6 +139,7 @@ std::vector<std::string> describe_flows(const std::vector<ChangedFlow>& changed)
 }
 
 bool is_testable(const DirectFlow& flow) {
+  if (flow.same_host && !flow.captured) return false;
   return !flow.source.empty() && (flow.open != 0 || flow.refused == 0 || flow.count > flow.refused);
 }
 

@@ -26,7 +26,8 @@ struct ChangedFlow {
 // One line per pair and result.
 [[nodiscard]] std::vector<std::string> describe_flows(const std::vector<ChangedFlow>& changed);
 
-// Whether the row is of a caller with an identity, and its connections work today.
+// Whether the row is of a caller with an identity, and its connections work today. On the service's own host,
+// it must be captured.
 [[nodiscard]] bool is_testable(const DirectFlow& flow);
 struct DeniedCaller {
   DirectFlow flow;

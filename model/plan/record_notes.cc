@@ -71,7 +71,7 @@ RecordNotes describe_record(const FlowsResponse& record, const Destinations& des
 std::string origin_of(const DirectFlow& flow) {
   const std::string& place = flow.unit.empty() ? flow.address : flow.unit;
   if (place.empty() || flow.node.empty()) return place + flow.node;
-  return fmt::format("{} on {}", place, flow.node);
+  return fmt::format("{} on {}{}", place, flow.node, flow.same_host ? " (same host)" : "");
 }
 
 }  // namespace mesh::model

@@ -12,11 +12,14 @@
 
 namespace mesh::model {
 
-// Connections from another host to a service's own port.
+// Connections to a service's own port.
 //
 // Two hosts can see them. The service's host knows only the client's address, and reports a row without a
 // source. The caller's host knows the process, and reports a row with a source and its own node name. The
 // leader answers with the second kind, and with those of the first kind that the second does not explain.
+//
+// A closed port still admits its own host, so `same_host` connections are at risk only once they are
+// captured.
 #define MESH_DIRECT_FLOW_FIELDS(F)                                                                      \
   F(1, std::string, destination, "Destination", "the service called")                                   \
   F(2, std::string, address, "Address", "of the client, if only the service's host saw it", kOmitEmpty) \
@@ -28,7 +31,8 @@ namespace mesh::model {
   F(8, std::uint64_t, count, "Count", "connections since then")                                         \
   F(9, std::uint64_t, refused, "Refused", "of these, by a closed port", kOmitEmpty)                     \
   F(10, std::uint32_t, open, "Open", "connections that are open now", kOmitEmpty)                       \
-  F(11, bool, captured, "Captured", "the unit's new connections now go through the mesh", kOmitEmpty)
+  F(11, bool, captured, "Captured", "the unit's new connections now go through the mesh", kOmitEmpty)   \
+  F(12, bool, same_host, "SameHost", "they went to an address of the caller's own host", kOmitEmpty)
 struct DirectFlow {
   MESH_MESSAGE(DirectFlow, MESH_DIRECT_FLOW_FIELDS)
 };
@@ -38,20 +42,21 @@ struct DirectFlow {
 #define MESH_PORT_REACH_VALUES(E) E(0, Unknown, "unknown") E(1, Network, "network") E(2, Local, "local")
 MESH_ENUM(PortReach, std::uint8_t, MESH_PORT_REACH_VALUES)
 
-#define MESH_HOST_PORTS_FIELDS(F)                                                                  \
-  F(1, std::string, service, "Service", "")                                                        \
-  F(2, std::string, node, "Node", "set by the leader")                                             \
-  F(3, Exposure, exposure, "Exposure", "the mildest that the kernel enforces on them")             \
-  F(4, std::optional<Exposure>, declared, "Declared",                                              \
-    "the strictest in the host's files; absent: a file does "                                      \
-    "not declare all of the ports",                                                                \
-    kOmitEmpty)                                                                                    \
-  F(5, PortReach, reach, "Reach",                                                                  \
-    "local: one listens only on loopback or a Unix socket; unknown: nothing listens")              \
-  F(6, WallTime, counted_since, "CountedSince", "direct connections have been counted since then", \
-    kOmitEmpty)                                                                                    \
-  F(7, std::string, fault, "Fault", "why the wanted exposure is not enforced", kOmitEmpty)         \
-  F(8, bool, all_local, "AllLocal", "none of them listens beyond loopback or a Unix socket", kOmitEmpty)
+#define MESH_HOST_PORTS_FIELDS(F)                                                                        \
+  F(1, std::string, service, "Service", "")                                                              \
+  F(2, std::string, node, "Node", "set by the leader")                                                   \
+  F(3, Exposure, exposure, "Exposure", "the mildest that the kernel enforces on them")                   \
+  F(4, std::optional<Exposure>, declared, "Declared",                                                    \
+    "the strictest in the host's files; absent: a file does "                                            \
+    "not declare all of the ports",                                                                      \
+    kOmitEmpty)                                                                                          \
+  F(5, PortReach, reach, "Reach",                                                                        \
+    "local: one listens only on loopback or a Unix socket; unknown: nothing listens")                    \
+  F(6, WallTime, counted_since, "CountedSince", "direct connections have been counted since then",       \
+    kOmitEmpty)                                                                                          \
+  F(7, std::string, fault, "Fault", "why the wanted exposure is not enforced", kOmitEmpty)               \
+  F(8, bool, all_local, "AllLocal", "none of them listens beyond loopback or a Unix socket", kOmitEmpty) \
+  F(9, bool, misses_own, "MissesOwn", "short connections of the host's own processes go unseen", kOmitEmpty)
 struct HostPorts {
   MESH_MESSAGE(HostPorts, MESH_HOST_PORTS_FIELDS)
 };

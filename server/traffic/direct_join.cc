@@ -29,7 +29,7 @@ class DirectJoiner {
  public:
   explicit DirectJoiner(const DirectJoinInput& input) : input_(input) {
     for (const model::DirectFlow& row : input.rows) {
-      if (row.source.empty()) continue;
+      if (row.source.empty() || row.same_host) continue;  // no host counts its own connections
       by_node_[key(row.destination, row.node)].push_back(&row);
       by_address_[key(row.destination, row.address)].push_back(&row);
     }

@@ -53,6 +53,7 @@ void validate_flow_report(model::FlowReport& report, const std::string& node_id,
     flow.node = has_source ? name : std::string();
     flow.address = canonical_ip(!has_source ? flow.address : node != nullptr ? node->address : std::string());
     flow.captured = flow.captured && has_source;
+    flow.same_host = flow.same_host && has_source;
     if (!has_source) flow.unit.clear();
     sanitize_reported_text(flow.unit);
   }
@@ -65,6 +66,7 @@ void validate_flow_report(model::FlowReport& report, const std::string& node_id,
   std::erase_if(report.ports, [&](const model::HostPorts& row) { return !may_run(row.service); });
   for (model::HostPorts& row : report.ports) {
     row.node = name;
+    row.misses_own = !report.watch_fault.empty();
     row.counted_since = std::min(row.counted_since, context.now);
     sanitize_reported_text(row.fault);
   }

@@ -130,7 +130,8 @@ FlowRecord::FlowRow& FlowRecord::flow_row(const model::FlowKey& key) {
 }
 
 FlowRecord::DirectKey FlowRecord::direct_key_of(const model::DirectFlow& flow) {
-  return {flow.destination, flow.source.empty() ? flow.address : flow.node, flow.unit, flow.source};
+  return {flow.destination, flow.source.empty() ? flow.address : flow.node, flow.unit, flow.same_host,
+          flow.source};
 }
 
 // After a unit is adopted, its host reports the same connections with another source.
@@ -141,13 +142,15 @@ void FlowRecord::erase_renamed(const std::vector<model::DirectFlow>& complete) {
     if (flow.source.empty()) continue;
     reported.insert(direct_key_of(flow));
     WallTime& first =
-        units.try_emplace({flow.destination, flow.node, flow.unit, {}}, flow.first_seen).first->second;
+        units.try_emplace({flow.destination, flow.node, flow.unit, flow.same_host, {}}, flow.first_seen)
+            .first->second;
     first = std::min(first, flow.first_seen);
   }
   for (const auto& [unit, first] : units) {
     auto row = direct_.upper_bound(unit);
     while (row != direct_.end() && row->first.destination == unit.destination &&
-           row->first.origin == unit.origin && row->first.unit == unit.unit) {
+           row->first.origin == unit.origin && row->first.unit == unit.unit &&
+           row->first.same_host == unit.same_host) {
       const bool renamed =
           !reported.contains(row->first) && row->second.counts.last_seen() + kDirectClockSlack >= first;
       if (renamed) row->second.counts.release(direct_shares_);
@@ -307,7 +310,8 @@ model::DirectFlow FlowRecord::direct_flow_of(const DirectFlows::value_type& row)
           .last_seen = value.counts.last_seen(),
           .count = total.count,
           .refused = total.refused,
-          .captured = value.captured};
+          .captured = value.captured,
+          .same_host = key.same_host};
 }
 
 bool FlowRecord::select_flows(std::string_view service, WallTime since, model::FlowsResponse& out) const {

@@ -62,6 +62,7 @@ class FlowRecord {
     std::string destination;
     std::string origin;  // with a source, the node; otherwise the address
     std::string unit;
+    bool same_host = false;
     std::string source;
     friend auto operator<=>(const DirectKey&, const DirectKey&) = default;
   };

@@ -18,8 +18,8 @@ from mesh import MeshHost, run_steps
 
 eventually = waiter(60, tolerate=(Failed,))
 NFTABLES = sys.argv[2:] == ["nftables"]
-DB, ADMIN, APP, METRICS = 5432, 5433, 9100, 9101
-APP_USER, JOBS_USER = 4421, 4422
+DB, ADMIN, OTHER, APP, METRICS, CONSOLE = 5432, 5433, 5434, 9100, 9101, 9102
+APP_USER, JOBS_USER, LOCAL_USER = 4421, 4422, 4423
 # nftables cannot match a unit below a --cgroup-dir that is not the real root.
 CAPTURED = f"user:{JOBS_USER}" if NFTABLES else "jobs.service"
 REFUSED = "Connection refused"
@@ -72,7 +72,8 @@ class HostRecord:
 
     def steps(self):
         return [self.start, self.open_service_in_a_closed_range, self.older_connection, self.exited_job,
-                self.adoption_and_capture, self.restarted_caller, self.closed_port, self.restarts, self.undo]
+                self.adoption_and_capture, self.restarted_caller, self.caller_on_the_same_host,
+                self.service_on_another_machine, self.closed_port, self.restarts, self.undo]
 
     def start_daemon(self, host, verb):
         """It sees the test's group as the root."""
@@ -128,14 +129,18 @@ class HostRecord:
                         if one["Check"] == check and one["Level"] != "ok")
 
     def start(self):
-        services = [{"name": "db", "port": DB}, {"name": "admin", "port": ADMIN},
+        services = [{"name": "db", "address": self.db.host.address, "port": DB},
+                    {"name": "external", "address": "192.0.2.9", "port": OTHER},
+                    {"name": "admin", "port": ADMIN}, {"name": "local", "process": {"unit": "local.service"}},
                     {"name": "idle", "port": 9}, {"name": "metrics", "port": METRICS}]
         if not NFTABLES:
             services.append({"name": "app", "port": APP, "all_listeners": True, "exposure": "mesh",
                              "process": {"user": str(APP_USER)}})
-        self.db.add_service_file("services", json.dumps({"services": services}))
-        for name, user, words in (("db", None, ["0.0.0.0", DB]), ("admin", None, ["127.0.0.1", ADMIN]),
-                                  ("app", APP_USER, ["0.0.0.0", APP, METRICS])):
+        self.db.add_service_file("services", json.dumps(
+            {"services": services, "service_settings": [{"name": "console", "port": CONSOLE}]}))
+        for name, user, words in (("db", None, ["0.0.0.0", DB, OTHER]),
+                                  ("admin", None, ["127.0.0.1", ADMIN]),
+                                  ("app", APP_USER, ["0.0.0.0", APP, METRICS, CONSOLE])):
             command = [PYTHON, "-c", GREETER, *map(str, words)]
             self.db.host.start(command, name, user, stop_signal=signal.SIGKILL).read_ready_line()
         mode = ["--mode", "nftables"] if NFTABLES else []
@@ -156,10 +161,12 @@ class HostRecord:
             return
         self.await_ports("app", Exposure="mesh", Declared="mesh")
         expect((self.dial(APP), self.dial(METRICS)) == (REFUSED, "hello"), "only app is closed")
+        self.protect("observed", "console")
         self.protect("observed", "metrics")
         self.protect("observed", "app")
         self.await_ports("metrics", Exposure="count")
         expect((self.dial(APP), self.dial(METRICS)) == (REFUSED, "hello"), "observing changed a port")
+        eventually("the port of the settings stays closed", lambda: self.dial(CONSOLE) == REFUSED)
 
     def older_connection(self):
         self.hold()
@@ -205,6 +212,40 @@ class HostRecord:
         expect("still holds" not in self.warnings(self.caller, "services"), "it counts as direct")
         expect("bypass" not in self.warnings(self.db, "exposure"), "it counts as direct")
         self.holder.stop(signal.SIGKILL)
+
+    def caller_on_the_same_host(self):
+        def run_local(program):
+            command = [*as_user(LOCAL_USER), PYTHON, "-c", program, self.db.host.address, str(DB)]
+            return unit.inside(command)
+
+        def need():
+            callers = self.caller.http.json("/v1/mesh/protect?service=db")["Callers"]
+            return [one["Need"] for one in callers if one.get("Unit") == "local.service"]
+        unit = self.units.below("local.service")
+        if not NFTABLES:
+            self.db.host.run(run_local(DIAL))
+            self.await_row(Source="local", SameHost=True, Count=1, Open=None)
+        holder = self.db.host.start(run_local(HOLDER), "local", stop_signal=signal.SIGKILL)
+        holder.read_ready_line()
+        self.await_row(Source="local", SameHost=True, Open=1, Captured=None)
+        expect(need() == ["nothing"], need())
+        self.await_ports(MissesOwn=NFTABLES or None)
+        place = [*self.db.steer_place, *self.flags]
+        target = f"user:{LOCAL_USER}" if NFTABLES else "local.service"
+        self.db.host.run([self.db.programs.meshctl, "capture", "on", target, *place])
+        count = self.await_row(Source="local", Open=1, Captured=True)["Count"]
+        expect(need() == ["rule"], need())
+        holder.stop(signal.SIGKILL)
+        holder = self.db.host.start(run_local(HOLDER), "local-again", stop_signal=signal.SIGKILL)
+        holder.read_ready_line()
+        self.await_row(Source="local", Open=None, Captured=True, Count=count)
+        holder.stop(signal.SIGKILL)
+
+    def service_on_another_machine(self):
+        self.protect("protected", "external")
+        self.protect("protected", "idle")
+        self.await_ports("idle", Exposure="mesh")
+        expect(self.dial(OTHER) == "hello", "the local port of the same number is closed")
 
     def closed_port(self):
         since = self.await_ports(Exposure="count")["CountedSince"]

@@ -118,14 +118,15 @@ class CallerPlanner {
         .count = flow.count,
         .open = flow.open};
     const model::Protection stored = in_.rules.protection();
-    const bool excepted =
-        stored.stage == model::ProtectionStage::Protected && is_spared(stored, caller.address);
+    const bool passes_guard = flow.same_host && !is_loopback_only(flow.node);
+    const bool excepted = passes_guard || (stored.stage == model::ProtectionStage::Protected &&
+                                           is_spared(stored, caller.address));
     if (ports_closed_ && !excepted && flow.open == 0)
       return with_need(caller, CallerNeed::Nothing,
                        flow.captured
                            ? "now uses the mesh"
                            : "its direct connections are refused; allow and capture it if it needs access");
-    const bool spared = is_spared(in_.wanted, caller.address);
+    const bool spared = flow.same_host || is_spared(in_.wanted, caller.address);
     if (spared && !flow.captured) return with_need(caller, CallerNeed::Nothing, "may still connect directly");
     const bool ignored = flow.open == 0 && flow.last_seen < in_.ignored_before;
     const bool moved = (flow.captured && (flow.open == 0 || spared)) || (flow.open == 0 && has_moved(flow));
@@ -144,6 +145,12 @@ class CallerPlanner {
     if (ignored) return with_need(caller, rule, "ignored; its direct connections will be refused");
     return flow.source.empty() ? unknown_caller(caller)
                                : unmoved_caller(caller, is_service || allowed, flow.captured);
+  }
+
+  [[nodiscard]] bool is_loopback_only(const std::string& node) const {
+    return std::ranges::any_of(in_.record.ports, [&node](const model::HostPorts& host) {
+      return host.all_local && model::same_name(host.node, node);
+    });
   }
 
   static std::string direct_caller_name(const model::DirectFlow& flow) {

@@ -165,6 +165,18 @@ class ProtectPlanner {
     return check != nullptr && check->status == model::CheckStatus::Critical;
   }
 
+  // No counter sees these callers either, so they would not even be listed as unidentified.
+  void note_unseen_local_callers() {
+    NameSet hosts;
+    for (const model::HostPorts& host : record_.ports)
+      if (host.misses_own && !host.all_local) hosts.insert(host.node);
+    if (hosts.empty() || stored_.stage != ProtectionStage::Observed) return;
+    plan_.notes.push_back(
+        fmt::format("short direct connections from its own host are not recorded on {}; if a job there is "
+                    "captured but has not run since, allow it yourself",
+                    name_list(hosts)));
+  }
+
   void describe_record() {
     if (!record_.coverage)
       plan_.gaps.emplace_back("the leader runs an older release, and cannot tell what it lacks");
@@ -179,6 +191,7 @@ class ProtectPlanner {
           fmt::format("no file on {} declares its ports, so they can be neither watched nor closed; "
                       "run 'meshctl adopt' there",
                       name_list(undeclared_)));
+    note_unseen_local_callers();
     NameSet calling;
     for (const model::PlannedCaller& caller : plan_.callers) {
       calling.insert(caller.node);

@@ -1,8 +1,8 @@
-// Counts the TCP connections that leave this host for watched addresses, by cgroup and user
+// Counts the TCP connections of this host's processes to watched addresses, by cgroup and user
 // (docs/internals/formats/steer.md). Must pass the verifier of kernels from 5.10.
 //
-// A connect hook may run before that of capture, and never sees what nftables redirects. A SYN that does not
-// use the loopback interface has passed both.
+// A connect hook may run before that of capture, and never sees what nftables redirects. A SYN that is still
+// addressed to the watched address has passed both.
 #include <linux/bpf.h>
 #include <linux/if_ether.h>
 
@@ -13,6 +13,8 @@
 
 #define LOOPBACK_INDEX 1
 #define TYPE_STREAM 1  // SOCK_STREAM
+#define IPV4_DESTINATION_OFFSET 16
+#define IPV6_DESTINATION_OFFSET 24
 
 // The same numbers and layouts stand in dial_hook.cc and agent/capture/direct_counts.h.
 #define WATCHED_MAX 4096
@@ -45,9 +47,18 @@ struct {
   __type(value, __u64);
 } dials SEC(".maps");
 
+// nftables redirects to 127.0.0.1 or ::1, and leaves the socket's address as it was dialed.
+static __always_inline int is_redirected(struct __sk_buff* packet) {
+  if (packet->ifindex != LOOPBACK_INDEX) return 0;
+  stack_word buffer = 0;
+  const int is_v4 = packet->protocol == bpf_htons(ETH_P_IP);
+  const __u32 destination = is_v4 ? IPV4_DESTINATION_OFFSET : IPV6_DESTINATION_OFFSET;
+  if (bpf_skb_load_bytes(packet, destination, (void*)&buffer, sizeof buffer) != 0) return 0;
+  return bpf_be64_to_cpu(buffer) >> 56 == (is_v4 ? 127 : 0);
+}
+
 SEC("cgroup_skb/egress")
 int count_dial(struct __sk_buff* packet) {
-  if (packet->ifindex == LOOPBACK_INDEX) return 1;
   struct bpf_sock* socket = packet->sk;
   if (!socket) return 1;
   socket = bpf_sk_fullsock(socket);
@@ -64,6 +75,7 @@ int count_dial(struct __sk_buff* packet) {
     to[1] = pair(ends->dst_ip6[2], ends->dst_ip6[3]);
   }
   if (!lookup(&watched, to)) return 1;
+  if (is_redirected(packet)) return 1;
   stack_word cgroup = bpf_skb_cgroup_id(packet);
   stack_word uid = pair(0, bpf_get_socket_uid(packet));
   stack_word dial[] = {cgroup, source[0], source[1], to[0], to[1], to[2] | uid};

@@ -1,8 +1,12 @@
 #include "daemon/steer/bpf/exposure_guard.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <map>
+#include <set>
 
 #include "base/hash.h"
 #include "base/telemetry/log.h"
@@ -75,20 +79,31 @@ Status ExposureGuard::put_map(const std::vector<agent::GuardedPort>& ports, bool
   return status_of(make_equal(folder_ + "/guard_overrides", overrides));
 }
 
-std::vector<Outsider> ExposureGuard::bpf_outsiders() const {
+Result<std::vector<Outsider>> ExposureGuard::bpf_outsiders() const {
   std::vector<Outsider> found;
-  const UniqueFd map(bpf_obj_get((folder_ + "/outsiders").c_str()));
-  for (const Caller& caller : map ? keys_of<Caller>(map) : std::vector<Caller>()) {
+  const std::string path = folder_ + "/outsiders";
+  if (::access(path.c_str(), F_OK) != 0 && errno == ENOENT) return found;  // such a host may deny bpf(2) altogether
+  const UniqueFd map(bpf_obj_get(path.c_str()));
+  if (!map) return io_error(path, errno);
+  std::set<Caller> callers;  // the walk starts again if its position is evicted
+  Caller key;
+  for (const void* from = nullptr; bpf_map_get_next_key(map.get(), from, &key) == 0; from = &key) callers.insert(key);
+  if (errno != ENOENT) return io_error(path, errno);
+  for (const Caller& caller : callers) {
     std::uint64_t connections = 0;
-    if (bpf_map_lookup_elem(map.get(), &caller, &connections) != 0) continue;
+    if (bpf_map_lookup_elem(map.get(), &caller, &connections) != 0) {
+      if (errno == ENOENT) continue;
+      return io_error(path, errno);
+    }
     found.push_back({static_cast<std::uint16_t>(caller.port), net::IpAddress::v6(caller.ip), connections, (caller.port & agent::kUdpGuard) != 0});
   }
   return found;
 }
 
-std::vector<Outsider> ExposureGuard::outsiders() const {
-  std::vector<Outsider> found = nft_outsiders();
-  for (const Outsider& one : bpf_outsiders()) {
+Result<std::vector<Outsider>> ExposureGuard::outsiders() const {
+  MESH_TRY(found, nft_outsiders());
+  MESH_TRY(in_bpf, bpf_outsiders());
+  for (const Outsider& one : in_bpf) {
     const auto same = std::find_if(found.begin(), found.end(), [&](const Outsider& other) { return other.port == one.port && other.from == one.from && other.udp == one.udp; });
     if (same == found.end()) found.push_back(one);
     else same->connections = std::max(same->connections, one.connections);  // both layers count an admitted connection

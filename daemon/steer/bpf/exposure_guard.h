@@ -36,9 +36,9 @@ class ExposureGuard {
   [[nodiscard]] const CgroupGuard& cgroups() const { return cgroups_; }
   // True if another program has deleted the nftables rules. The next put() restores them.
   [[nodiscard]] bool lost_rules();
-  // Who was refused or counted, the most frequent first; none where nothing is in force.
-  [[nodiscard]] std::vector<Outsider> outsiders() const;
-  [[nodiscard]] std::vector<Outsider> bpf_outsiders() const;  // of that layer alone
+  // Who was refused or counted, the most frequent first; none where nothing is in force. Errors: those of io_error().
+  [[nodiscard]] Result<std::vector<Outsider>> outsiders() const;
+  [[nodiscard]] Result<std::vector<Outsider>> bpf_outsiders() const;  // of that layer alone
 
  private:
   [[nodiscard]] Status check_program() const;

@@ -1,9 +1,11 @@
 #include "daemon/steer/client/direct_watch.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <utility>
 
-#include "agent/capture/direct_calls.h"
+#include "agent/state/local_store.h"
 #include "base/clock.h"
 #include "daemon/steer/client/counts_query.h"
 #include "model/policy/authorize.h"
@@ -23,39 +25,35 @@ constexpr int kListingTimeShare = 20;
 // An older helper logs each request that it rejects.
 constexpr Duration kOlderHelperRetry = seconds(30);
 
-Result<agent::HostSockets> read_host_sockets(const agent::LocalState& local) {
+Status list_host_listeners(const agent::LocalState& local, agent::HostSockets& sockets) {
   bool has_tcp = false;
   bool has_udp = false;
   for (const auto& [id, service] : local.services()) {
     has_tcp = has_tcp || !service.instance.ports.empty();
     has_udp = has_udp || model::has_udp_ports(service.instance);
   }
-  if (!has_tcp && !has_udp) return agent::HostSockets{.own = agent::OwnAddresses({})};
+  if (!has_tcp && !has_udp) return {};
   MESH_TRY(own, agent::OwnAddresses::read());
+  sockets.own = std::move(own);
   MESH_TRY(kernel, net::SocketOwner::open());
   MESH_TRY(tcp, kernel.listeners());
   MESH_TRY(udp, has_udp ? kernel.udp_sockets() : std::vector<net::SocketEntry>());
-  return agent::HostSockets{.own = std::move(own), .tcp = std::move(tcp), .udp = std::move(udp)};
+  sockets.tcp = std::move(tcp);
+  sockets.udp = std::move(udp);
+  return {};
+}
+
+agent::HostSockets read_host_sockets(const agent::LocalState& local) {
+  agent::HostSockets sockets{.own = agent::OwnAddresses({})};
+  if (const Status listed = list_host_listeners(local, sockets); !listed.ok())
+    sockets.failure = "cannot list the listeners: " + listed.error().message;
+  return sockets;
 }
 
 Result<std::vector<agent::Dials>> list_watched_calls(const agent::WatchedServices& watched,
                                                      const std::string& cgroup_root) {
   if (watched.empty()) return std::vector<agent::Dials>();
-  MESH_TRY(own, agent::OwnAddresses::read());
-  const auto is_watched = [&](const net::Address& to) {
-    return watched.contains(to) && own.is_other_host(to.ip);
-  };
-  return agent::list_direct_calls(is_watched, cgroup_root);
-}
-
-// The agent connects directly to verify that a port is closed, which does not make it a caller. If such a
-// connection is accepted, the service's host still records it.
-std::vector<agent::Dials> without_agent_dials(std::vector<agent::Dials> dials) {
-  std::erase_if(dials, [](const agent::Dials& one) {
-    const std::string unit = agent::unit_or_cgroup(one.cgroup);
-    return unit == "meshd.service" || unit == "meshd-server.service";
-  });
-  return dials;
+  return agent::list_direct_calls([&](const net::Address& to) { return watched.contains(to); }, cgroup_root);
 }
 
 }  // namespace
@@ -74,7 +72,8 @@ struct DirectWatch::Plan {
 struct DirectWatch::Sample {
   Plan plan;
   agent::GuardedServices services;
-  std::optional<std::vector<agent::ServicePortState>> ports{};  // nothing if the listeners are unknown
+  std::vector<agent::ServicePortState> ports{};
+  agent::OwnAddresses own{std::set<net::IpAddress>()};  // read if an address is watched
   Result<std::vector<agent::DirectClient>> clients = std::vector<agent::DirectClient>();
   Result<std::vector<agent::Dials>> calls = std::vector<agent::Dials>();
   std::optional<Result<agent::DirectCounts>> counts{};
@@ -88,6 +87,8 @@ DirectWatch::DirectWatch(net::Loop& loop, agent::FlowHistory& history, const age
       callers_(callers),
       steering_(steering),
       cgroup_root_(net::CgroupTree::find_root().value_or("")),
+      process_{.cgroup = agent::cgroup_name(net::cgroup_path_of("self").value_or("")), .uid = ::geteuid()},
+      boot_id_(agent::read_boot_id()),
       started_at_(loop.now()),
       quiet_from_(started_at_ + kDirectAlertTime),
       timer_(loop, [this] { look(); }),
@@ -158,13 +159,16 @@ DirectWatch::Sample DirectWatch::take_sample(Plan plan) {
   agent::GuardedServices services(plan.view->local);
   Sample sample{.plan = std::move(plan), .services = std::move(services)};
   const Plan& todo = sample.plan;
-  if (const auto sockets = read_host_sockets(todo.view->local); sockets.ok())
-    sample.ports = agent::port_states(todo.view->local, todo.guards, *sockets);
+  sample.ports = agent::port_states(todo.view->local, todo.guards, read_host_sockets(todo.view->local));
   if (!todo.lists_connections) return sample;
   const MonoTime started = mono_now();
   sample.clients = agent::list_direct_clients(sample.services.tcp_ports());
   sample.calls = list_watched_calls(todo.watched, todo.cgroup_root);
   sample.listing_time = mono_now() - started;
+  if (!todo.watched.empty()) {
+    // Without them, every caller counts as one on another host, which asks more of the operator.
+    if (auto own = agent::OwnAddresses::read(); own.ok()) sample.own = std::move(*own);
+  }
   agent::CountsRequest request;
   request.inbound = !sample.services.empty();
   request.dials = todo.hooked || !todo.watched.empty();
@@ -183,16 +187,8 @@ void DirectWatch::record(Sample sample) {
     if (!again_) next_listing_ = loop_.now() + std::max(rest, kListingTimeShare * sample.listing_time);
   }
   identify_callers();
-  if (sample.ports) {
-    history_.direct().date_counting(*sample.ports, sample.plan.guards.reported, now);
-    host_.ports.clear();
-    for (agent::ServicePortState& state : *sample.ports) {
-      model::HostPorts& ports = host_.ports.emplace_back(std::move(state.ports));
-      if (count_fault_.empty()) continue;
-      ports.counted_since = {};
-      if (ports.exposure == model::Exposure::Count && ports.fault.empty()) ports.fault = count_fault_;
-    }
-  }
+  history_.direct().date_counting(sample.ports, sample.plan.guards.reported, now);
+  host_.ports = agent::reported_ports(std::move(sample.ports), count_fault_);
   history_.set_host(host_);
   if (std::exchange(again_, false)) return timer_.start_after(kDirectSettleTime);
   const MonoTime quiet_look =
@@ -213,24 +209,31 @@ void DirectWatch::record_connections(const Sample& sample, WallTime now) {
   count_fault_ = sample.services.empty() ? std::string() : fault;
   host_.watch_fault = plan.watched.empty() ? std::string() : fault;
   host_.watched_hash = plan.watched_hash;
-  if (sample.counts && sample.counts->ok()) {
-    const agent::DirectCounts& counts = **sample.counts;
-    if (!sample.services.empty())
-      direct.add_counters(counts.inbound, sample.services, plan.guards.denied, now);
-    direct.add_dials(without_agent_dials(counts.dials), plan.watched, now);
-    if (counts.dials_full || (counts.inbound_full && sample.services.counts())) direct.note_loss(now);
-    captures_ = counts.captures;
-    hooked_ = !plan.watched.empty();
-    if (hooked_) host_.watch_fault = counts.dial_fault;
-  }
+  if (sample.counts && sample.counts->ok()) record_counts(**sample.counts, sample, now);
   if (sample.clients.ok())
     direct.set_open_clients(*sample.clients, sample.services, now);
   else
     count_fault_ = sample.clients.error().message;
   if (sample.calls.ok())
-    direct.set_open_calls(*sample.calls, plan.watched, now);
+    direct.set_open_calls(agent::application_dials(*sample.calls, sample.own, process_), plan.watched, now);
   else
     host_.watch_fault = sample.calls.error().message;
+}
+
+void DirectWatch::record_counts(const agent::DirectCounts& counts, const Sample& sample, WallTime now) {
+  const Plan& plan = sample.plan;
+  agent::DirectRecord& direct = history_.direct();
+  if (!counts.inbound_fault.empty()) {
+    count_fault_ = counts.inbound_fault;
+  } else if (!sample.services.empty()) {
+    direct.begin_sample(boot_id_, sample.services, now);
+    direct.add_counters(counts.inbound, sample.services, plan.guards.denied, now);
+  }
+  direct.add_dials(agent::application_dials(counts.dials, sample.own, process_), plan.watched, now);
+  if (counts.dials_full || (counts.inbound_full && sample.services.counts())) direct.note_loss(now);
+  captures_ = counts.captures;
+  hooked_ = !plan.watched.empty();
+  if (hooked_) host_.watch_fault = counts.dial_fault;
 }
 
 void DirectWatch::identify_callers() {

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "agent/callers/caller_watch.h"
+#include "agent/capture/direct_calls.h"
 #include "agent/capture/direct_counts.h"
 #include "agent/reports/flow_history.h"
 #include "agent/service.h"
@@ -40,6 +41,7 @@ class DirectWatch final : public agent::AgentService {
   [[nodiscard]] agent::ConfirmedGuards confirmed_guards() const;
   void record(Sample sample);
   void record_connections(const Sample& sample, WallTime now);
+  void record_counts(const agent::DirectCounts& counts, const Sample& sample, WallTime now);
   void identify_callers();
 
   net::Loop& loop_;
@@ -47,6 +49,8 @@ class DirectWatch final : public agent::AgentService {
   const agent::CallerWatch& callers_;
   const SteeringService* steering_;
   const std::string cgroup_root_;
+  const agent::AgentProcess process_;
+  const std::string boot_id_;
   const MonoTime started_at_;
   agent::AgentViewPtr view_;
   agent::FlowHistory::Host host_;

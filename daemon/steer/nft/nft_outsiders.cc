@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <cstring>
 #include <initializer_list>
 #include <string>
@@ -22,6 +23,7 @@ namespace mesh::steer {
 namespace {
 
 constexpr std::size_t kSetDumpPartBytes = std::size_t{32} * 1024;
+constexpr std::string_view kReadingOutsiders = "reading the nftables counters";
 constexpr std::size_t kNftHeaderBytes = sizeof(nlmsghdr) + sizeof(nfgenmsg);
 
 constexpr std::size_t netlink_padded(std::size_t size) { return (size + 3) / 4 * 4; }
@@ -92,34 +94,55 @@ std::string set_dump_request(std::string_view set) {
 }
 
 // The kernel prepares each part while the previous one is read, so this never waits.
-void dump_outsider_set(std::string_view set, std::vector<Outsider>& found) {
+Status dump_outsider_set(std::string_view set, std::vector<Outsider>& found) {
   const UniqueFd fd(::socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_NETFILTER));
+  if (!fd) return io_error(kReadingOutsiders, errno);
   const std::string request = set_dump_request(set);
-  if (!fd || ::send(fd.get(), request.data(), request.size(), MSG_NOSIGNAL) < 0) return;
+  if (::send(fd.get(), request.data(), request.size(), MSG_NOSIGNAL) < 0)
+    return io_error(kReadingOutsiders, errno);
   std::vector<char> buffer(kSetDumpPartBytes);
-  for (ssize_t size = 0; (size = ::recv(fd.get(), buffer.data(), buffer.size(), 0)) > 0;) {
-    for (std::string_view part(buffer.data(), static_cast<std::size_t>(size));
-         part.size() >= kNftHeaderBytes;) {
-      const auto head = leading_value<nlmsghdr>(part);
-      // A control message ends the dump, or says that the set does not exist.
-      if (head.nlmsg_type < NLMSG_MIN_TYPE || head.nlmsg_len < kNftHeaderBytes ||
-          head.nlmsg_len > part.size())
-        return;
-      add_set_elements(part.substr(kNftHeaderBytes, head.nlmsg_len - kNftHeaderBytes), set.starts_with("udp"),
-                       found);
-      part.remove_prefix(std::min(netlink_padded(head.nlmsg_len), part.size()));
-    }
+  for (;;) {
+    const ssize_t size = ::recv(fd.get(), buffer.data(), buffer.size(), 0);
+    if (size < 0) return io_error(kReadingOutsiders, errno);
+    MESH_TRY(complete, read_outsider_dump({buffer.data(), static_cast<std::size_t>(size)},
+                                          set.starts_with("udp"), found));
+    if (complete) return {};
   }
 }
 
 }  // namespace
 
-std::vector<Outsider> nft_outsiders() {
+Result<bool> read_outsider_dump(std::string_view part, bool udp, std::vector<Outsider>& found) {
+  do {
+    const auto head = part.size() >= kNftHeaderBytes ? leading_value<nlmsghdr>(part) : nlmsghdr{};
+    if (head.nlmsg_len < kNftHeaderBytes || head.nlmsg_len > part.size())
+      return io_error(kReadingOutsiders, EBADMSG);
+    if ((head.nlmsg_flags & NLM_F_DUMP_INTR) != 0) return io_error(kReadingOutsiders, EINTR);
+    if (head.nlmsg_type == NLMSG_DONE || head.nlmsg_type == NLMSG_ERROR) {
+      const int failure = -leading_value<int>(part.substr(sizeof head));
+      if (failure > 0 && failure != ENOENT) return io_error(kReadingOutsiders, failure);
+      return true;  // the UDP sets exist only while a UDP port is guarded
+    }
+    add_set_elements(part.substr(kNftHeaderBytes, head.nlmsg_len - kNftHeaderBytes), udp, found);
+    part.remove_prefix(std::min(netlink_padded(head.nlmsg_len), part.size()));
+  } while (!part.empty());
+  return false;
+}
+
+Result<std::vector<Outsider>> nft_outsiders() {
   std::vector<Outsider> found;
-  if (!nft_has_table(kNftExposureTable)) return found;
+  const int failure = nft_find_table(kNftExposureTable);
+  if (failure == ENOENT) return found;
+  if (failure != 0) return io_error(kReadingOutsiders, failure);
   for (const std::string_view set : {"outsiders4", "outsiders6", "udp4", "udp6"})
-    dump_outsider_set(set, found);
+    MESH_TRY_STATUS(dump_outsider_set(set, found));
   return found;
+}
+
+bool has_full_set(const std::vector<Outsider>& outsiders) {
+  std::array<std::size_t, 4> sizes{};
+  for (const Outsider& one : outsiders) ++sizes[(one.udp ? 2U : 0U) + (one.from.is_v4() ? 0U : 1U)];
+  return std::ranges::max(sizes) >= kNftOutsidersMax;
 }
 
 }  // namespace mesh::steer

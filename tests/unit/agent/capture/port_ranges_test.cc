@@ -126,7 +126,7 @@ TEST_CASE("UDP ports and listeners are guarded in lines that a released helper i
   const Registered written{.addresses = {{at("10.0.0.2:53"), at("127.128.0.5:53"), false, true}},
                            .guards = guarded_ports({first}, {{"ftp", {.range_listeners = {30001}}}}),
                            .ranges = {{at("10.0.0.2:1").ip, {7, {{1, 5}, {9, 9}}}}},
-                           .processes = guarded_processes({first, second})};
+                           .processes = guarded_processes({first, second}, {})};
   EXPECT_EQ(to_text(written),
             "guard 21 mesh 10.0.0.0/8\nguard 30001 mesh 10.0.0.0/8\nagent /udp-guard 21 mesh 10.0.0.0/8\n"
             "agent /listeners 5-5,30000-30100 user:4001 mesh 10.9.0.0/16 in /a b.slice/in x\n"
@@ -142,7 +142,7 @@ TEST_CASE("UDP ports and listeners are guarded in lines that a released helper i
 
 TEST_CASE("a closed range leaves out the port of an open service") {
   const std::vector services{ftp(), model::ServiceDefinition{.name = "open", .port = 30050}};
-  EXPECT(guarded_processes(services).at(0).ranges == PortRanges{{30000, 30049}, {30051, 30100}});
+  EXPECT(guarded_processes(services, services).at(0).ranges == PortRanges{{30000, 30049}, {30051, 30100}});
   EXPECT_EQ(guarded_ports(services, {{"ftp", {.range_listeners = {30050}}}}).size(), 1U);
 }
 

@@ -159,6 +159,60 @@ TEST_CASE("counting keeps its date until a port opens or other connections are c
   EXPECT_EQ(since(Exposure::Count, 2, true, 6), 6);
 }
 
+TEST_CASE("counting starts again if the kernel may have dropped counters that were never read") {
+  const GuardedServices services(counted_db());
+  DirectRecord record;
+  WallTime now = kNow;
+  // Restarts the agent after the pause, and returns whether the counted period begins then.
+  const auto starts_again = [&](const char* boot, Duration pause) {
+    now += pause;
+    record = DirectRecord(decode<StoredDirectRecord>(encode(record.stored())).value());
+    record.begin_sample(boot, services, now);
+    EXPECT_NE(record.revision(), 0U);
+    record.add_counters({{"10.0.0.2", 5432, 1, 1}}, services, {}, now);
+    std::vector<ServicePortState> states{{{.service = "db", .exposure = Exposure::Count}, 1}};
+    record.date_counting(states, true, now);
+    return states[0].ports.counted_since == now;
+  };
+  EXPECT(starts_again("first", {}));
+  EXPECT_FALSE(starts_again("first", hours(20)));
+  EXPECT_EQ(record.rows().at(0).count, 1U);
+  EXPECT_FALSE(starts_again("second", minutes(2)));
+  EXPECT_EQ(record.rows().at(0).count, 2U);
+  EXPECT(starts_again("third", hours(20)));
+  EXPECT(starts_again("third", kIdleCounterLifetime + hours(1)));
+}
+
+TEST_CASE("a host that cannot list its sockets reports that, and no counted period") {
+  const ConfirmedGuards guards{.counted = {5432, 53 | kUdpGuard}};
+  auto states = port_states(counted_db(), guards, {.own = own(), .failure = "no listeners"});
+  DirectRecord().date_counting(states, true, kNow);
+  EXPECT(reported_ports(states, "").at(0).counted_since == kNow);
+  const model::HostPorts row = reported_ports(states, "no connections").at(0);
+  EXPECT(row.counted_since == WallTime());
+  EXPECT(row.reach == PortReach::Unknown);
+  EXPECT_EQ(row.fault, "no listeners");
+  EXPECT_EQ(reported_ports(port_states(counted_db(), guards, {.own = own()}), "no counters").at(0).fault,
+            "no counters");
+}
+
+TEST_CASE("calls to this host's address have a separate row, unless they are the agent's") {
+  const WatchedServices watched{{at("10.0.0.1:5432"), {"db"}}, {at("10.0.0.2:5432"), {"db"}}};
+  const std::vector<Dials> dials{{"10.0.0.1:5432", "/system.slice/jobs.service", 0, 1},
+                                 {"10.0.0.2:5432", "/system.slice/jobs.service", 0, 2},
+                                 {"10.0.0.1:5432", "/shell", 7, 3},
+                                 {"10.0.0.2:5432", "/shell", 7, 4},
+                                 {"10.0.0.2:5432", "/system.slice/meshd.service", 0, 5}};
+  DirectRecord record;
+  record.add_dials(application_dials(dials, own(), {.cgroup = "/shell", .uid = 7}), watched, kNow);
+  record = DirectRecord(record.stored());
+  record.identify([](DirectCaller& caller) { caller.flow.source = "jobs"; });
+  std::string text;
+  for (const model::DirectFlow& row : DirectReports().take(record.rows(), true))
+    text += fmt::format("{} {} {};", row.unit, row.same_host, row.count);
+  EXPECT_EQ(text, "/shell false 4;jobs.service false 2;jobs.service true 1;");
+}
+
 TEST_CASE("a unit has one row, whose changes are reported by their urgency") {
   const WatchedServices watched{{at("10.0.0.2:5432"), {"db"}}};
   const std::vector<Dials> dials{{"10.0.0.2:5432", "/system.slice/web.service", 0, 1},

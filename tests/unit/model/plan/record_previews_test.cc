@@ -84,6 +84,14 @@ TEST_CASE("direct callers are tested as if they connected through the mesh") {
   EXPECT_EQ(denied_by_default(rules, rows, {}).size(), 1U);
 }
 
+TEST_CASE("a caller on the service's own host is tested only once it is captured") {
+  DirectFlow local = direct("jobs");
+  local.same_host = true;
+  EXPECT(denied_by_default({}, {local}, {}).empty());
+  local.captured = true;
+  EXPECT_EQ(denied_by_default({}, {local}, {}).size(), 1U);
+}
+
 TEST_CASE("pairs include direct callers, but widen no restriction and allow no host") {
   const FlowsResponse record{
       .flows = {get("front"), get("shop"), get("thief", 2), get("node/app1")},

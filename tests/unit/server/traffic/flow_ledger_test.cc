@@ -100,6 +100,19 @@ model::DirectFlow direct(std::string source, std::string address = {}) {
           .open = 1};
 }
 
+TEST_CASE("a unit's calls to its own host have a separate row, which explains no other host's client") {
+  Mesh mesh;
+  model::DirectFlow local = direct("jobs");
+  local.same_host = true;
+  mesh.report(1, {.direct = {direct("", "10.0.0.2")}});
+  mesh.report(2, {.direct = {local}});
+  EXPECT_EQ(std::ranges::count(mesh.read().direct, "", &model::DirectFlow::source), 1);
+  mesh.report(2, {.direct = {local, direct("jobs")}});
+  const std::vector<model::DirectFlow> rows = mesh.read().direct;
+  EXPECT_EQ(rows.size(), 2U);
+  EXPECT_EQ(std::ranges::count(rows, true, &model::DirectFlow::same_host), 1);
+}
+
 TEST_CASE("a gap names each host of the service that the leader cannot hear") {
   Mesh mesh;
   EXPECT(mesh.gaps().starts_with("h1 has not reported to the current leader"));

@@ -226,6 +226,27 @@ TEST_CASE("each direct caller blocks the protection until it no longer depends o
   EXPECT_EQ(need(), CallerNeed::Exception);
 }
 
+TEST_CASE("a caller on the service's own host blocks nothing, and gets a rule once it is captured") {
+  Site site(true);
+  SUBCASE("open port") {}
+  SUBCASE("closed port") { site.record.ports.front().declared = Exposure::Mesh; }
+  site.step();
+  model::DirectFlow& flow = site.direct_call("jobs");
+  flow.node = "host-1";
+  flow.same_host = true;
+  for (const std::uint32_t open : {0U, 1U}) {
+    flow.open = open;
+    flow.captured = false;
+    EXPECT_EQ(site.plan().callers.at(0).need, CallerNeed::Nothing);
+    flow.captured = true;
+    EXPECT_EQ(site.plan().callers.at(0).need, CallerNeed::Rule);
+  }
+  EXPECT(site.plan().notes.empty());
+  site.record.ports.front().misses_own = true;
+  EXPECT(site.step().notes.at(0).starts_with("short direct connections from its own host"));
+  EXPECT(site.allows("jobs"));
+}
+
 TEST_CASE("narrowing the exceptions is blocked by a caller that uses one") {
   Site site;
   site.step();
