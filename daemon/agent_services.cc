@@ -95,6 +95,7 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
   MESH_TRY(host, agent::KernelHostView::open());
   proxy::Proxy& proxy = *data_plane_->proxy;
   proxy.take_over(std::move(options.handed));
+  if (!options.dev) proxy.await_udp();
   const auto publish = [this] { builder_.publish(); };
 
   // CallerWatch must not see the instances that GatewayKeys adds to the view. The sources after it must.

@@ -67,6 +67,7 @@ Status DataPlane::open(const model::Config& config, net::HandshakePool& pool, Me
   options.inbound = net::Endpoint(bind, static_cast<std::uint16_t>(config.ports.mesh));
   options.reserved_paths = own_paths(config);
   options.datagrams = &datagrams;
+  if (!config.run_dir.empty()) options.udp_ports_file = config.run_dir + "/udp-ports";
   proxy = std::make_unique<proxy::Proxy>(loops, options, pool, *proof, metrics);
   return proxy->start().context("while opening the mesh port (ports.mesh, --mesh-port)");
 }

@@ -102,6 +102,7 @@ void NodeProcess::take_over() {
   starting_with_kept_sockets_ = process_.notifier().has_manager();
   if (starting_with_kept_sockets_) (void)store_sockets();  // this process may crash too, before it serves
   handed_ = std::move(parcel->connections);
+  if (parcel->udp) handed_udp_ = std::move(*parcel->udp);
   kept_sockets_.start_after(kKeptSocketsMax);
 }
 
@@ -145,10 +146,18 @@ void NodeProcess::hand_over() {
   crash_.stop();
   (void)store_spare_sockets();
   net::leave_bound_sockets();
-  auto sockets = net::bound_sockets();
-  agent_.hand_over(process_.loop().now() + kHandOverMax, [this, sockets = std::move(sockets)](std::vector<proxy::HandedConnection> connections) mutable {
-    give({std::move(sockets), std::move(connections)});
-  });
+  fill_parcel(net::bound_sockets(), [this](Parcel parcel) { give(std::move(parcel)); });
+}
+
+void NodeProcess::fill_parcel(std::vector<UniqueFd> sockets, UniqueFunction<void(Parcel)> done) {
+  auto add_udp = [this, bound = std::move(sockets), next = std::move(done)](std::vector<proxy::HandedConnection> connections) mutable {
+    auto finish = [parcel = Parcel{std::move(bound), std::move(connections)}, last = std::move(next)](proxy::HandedUdp udp) mutable {
+      if (!udp.empty()) parcel.udp = std::move(udp);
+      last(std::move(parcel));
+    };
+    agent_.services().data_plane().proxy->take_udp(process_.loop().ref(), std::move(finish));
+  };
+  agent_.hand_over(process_.loop().now() + kHandOverMax, std::move(add_udp));
 }
 
 void NodeProcess::give(Parcel parcel) {
@@ -174,14 +183,14 @@ void NodeProcess::follow_address(const net::IpAddress& next) {
   for (const int stop_signal : {SIGTERM, SIGINT}) (void)std::signal(stop_signal, SIG_DFL);  // a stop request must not get lost
   crash_.stop();
   net::leave_bound_sockets();
-  agent_.hand_over(process_.loop().now() + kHandOverMax, [this, sockets = net::bound_sockets()](std::vector<proxy::HandedConnection> connections) mutable {
+  fill_parcel(net::bound_sockets(), [this](Parcel parcel) {
     const auto stale = [this](const UniqueFd& socket) {
       const net::Endpoint local = socket ? net::local_endpoint(socket.get()) : net::Endpoint();
       return !local.is_unix() && local.address().ip.to_string() == config_.bind;
     };
-    std::erase_if(sockets, stale);
-    std::erase_if(connections, [&](const proxy::HandedConnection& each) { return stale(each.source) || stale(each.destination); });
-    auto packed = pack({std::move(sockets), std::move(connections)});
+    std::erase_if(parcel.sockets, stale);
+    std::erase_if(parcel.connections, [&](const proxy::HandedConnection& each) { return stale(each.source) || stale(each.destination); });
+    auto packed = pack(std::move(parcel));
     if (!packed.ok()) LOG_ERROR("open connections are lost", {"error", packed.error()});
     reexec_.request(packed.ok() ? std::move(*packed) : UniqueFd());
     process_.end();
@@ -231,6 +240,7 @@ Status NodeProcess::open(AgentPart::Connect connect, Hooks hooks) {
 
 Status NodeProcess::run() {
   MESH_TRY_STATUS(agent_.start());
+  replacement_.start_udp(*agent_.services().data_plane().proxy, std::move(handed_udp_));
   readiness_.emplace(process_.loop(), [this] { return agent_.pending_startup(); },
                      [this] { agent_.flush_api([this] { on_ready(); }); });
   if (process_.notifier().has_manager()) prepare_for_crash();

@@ -79,6 +79,8 @@ class NodeProcess {
   [[nodiscard]] Status store_spare_sockets();
   [[nodiscard]] Status store_sockets();
   void hand_over();
+  // Takes the connections and UDP flows from the proxy.
+  void fill_parcel(std::vector<UniqueFd> sockets, UniqueFunction<void(Parcel)> done);
   void give(Parcel parcel);
   void follow_address(const net::IpAddress& next);
 
@@ -102,6 +104,7 @@ class NodeProcess {
   bool serving_ = false;
   std::string reload_status_;  // appended to the unit's status
   std::vector<proxy::HandedConnection> handed_;  // of the process before, until open()
+  proxy::HandedUdp handed_udp_;                  // likewise, until run()
   net::Timer kept_sockets_;
   net::Timer crash_;
   Replacement replacement_{process_};

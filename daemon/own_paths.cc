@@ -13,7 +13,7 @@ ReservedPaths own_paths(const model::Config& config) {
   if (!config.run_dir.empty())
     for (const char* name :
          {"agent.sock", "main.sock", "netns.sock", "nomad.sock", "steer.sock", "workload.sock", "crashes",
-          "crashes.tmp", "policy", "registered", "registered.tmp", "running"})
+          "crashes.tmp", "policy", "registered", "registered.tmp", "running", "udp-ports"})
       paths.push_back(fmt::format("{}/{}", config.run_dir, name));
   std::erase(paths, "");
   return {std::move(paths)};

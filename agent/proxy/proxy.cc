@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <atomic>
 
+#include "agent/proxy/udp/ports.h"
 #include "agent/proxy/usage/api_meter.h"
 #include "agent/proxy/worker.h"
 #include "base/clock.h"
@@ -68,6 +69,7 @@ Proxy::Proxy(std::span<net::Loop* const> loops, const ProxyOptions& options, net
     : options_(options), metrics_(std::make_unique<ProxyMetrics>(registry)), budgets_(std::make_unique<SharedBudgets>(options.limits, loops.size(), secret_seed())) {
   CHECK(!loops.empty(), "a proxy without workers");
   budgets_->api_meter = std::make_shared<ApiMeter>(registry);
+  budgets_->udp_ports = UdpPorts::create(options.udp_ports_file, options.limits.connections_max, options.limits.udp_reply_wait);
   registry.gauge_function({"meshd_proxy_queued_bytes", "Bytes buffered in the proxy for slow readers."},
                           [queue = budgets_->queue] { return static_cast<double>(queue->total()); });
   registry.gauge_function({"meshd_proxy_queued_bytes_max", "Memory budget for slow readers (limits.buffer_mib)."},
@@ -79,7 +81,7 @@ Proxy::Proxy(std::span<net::Loop* const> loops, const ProxyOptions& options, net
     worker.limits = limits_of_worker(options.limits, loops.size());
     ++worker.seed;
   }
-  if (options.datagrams != nullptr) workers_.front()->carry(*options.datagrams);
+  workers_.front()->carry(options.datagrams);
 }
 
 Proxy::~Proxy() = default;
@@ -176,6 +178,18 @@ void Proxy::adopt(std::vector<HandedConnection> connections) {
     post(workers_[n], [share = std::move(shares[n])](Worker& worker) mutable {
       for (HandedConnection& connection : share) worker.handover().receive(std::move(connection));
     });
+}
+
+void Proxy::take_udp(net::LoopRef where, UniqueFunction<void(HandedUdp)> done) {
+  post(workers_.front(), [loop = std::move(where), next = std::move(done)](Worker& worker) mutable {
+    (void)loop.post([last = std::move(next), handed = worker.udp_handover().take()]() mutable { last(std::move(handed)); });
+  });
+}
+
+void Proxy::await_udp() { budgets_->udp_ports->set_awaited(true); }
+
+void Proxy::adopt_udp(HandedUdp handed) {
+  post(workers_.front(), [udp = std::move(handed)](Worker& worker) mutable { worker.udp_handover().receive(std::move(udp)); });
 }
 
 void Proxy::watch_direct_listeners(net::LoopRef where, std::function<void(DirectListenerStates)> on_change) const {

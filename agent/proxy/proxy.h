@@ -68,6 +68,7 @@ struct ProxyOptions {
   std::uint64_t seed = 1;  // of the workers' random choices; another one in each process
   ReservedPaths reserved_paths{};  // see ServiceBind::from_api
   DatagramSource* datagrams = nullptr;  // outlives the proxy; null: no outbound UDP
+  std::string udp_ports_file{};         // see UdpPortFile
 };
 
 // Who calls whom; empty: anybody.
@@ -81,6 +82,7 @@ class ClusterRates;
 class ApiMeter;
 class Worker;
 struct HandedConnection;
+struct HandedUdp;
 struct ProxyMetrics;
 struct SharedBudgets;
 
@@ -166,6 +168,12 @@ class Proxy {
   void retire_by(MonoTime deadline);
   // Like take_over(), but while the workers run.
   void adopt(std::vector<HandedConnection> connections);
+
+  // After hand_over() or retire(): the UDP flows that no earlier call has returned. `done` runs on `where`.
+  void take_udp(net::LoopRef where, UniqueFunction<void(HandedUdp)> done);
+  // Datagrams wait for adopt_udp(), up to kUdpHandoverWaitMax. Before the first publish().
+  void await_udp();
+  void adopt_udp(HandedUdp handed);
 
   // Of the listening sockets, for meshd-steer; owned by the proxy. After start().
   [[nodiscard]] std::vector<int> outbound_descriptors() const;

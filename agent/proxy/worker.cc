@@ -29,7 +29,13 @@ void Worker::take(ProxySnapshotPtr snapshot) {
     context_.loader().on_snapshot();
   if (before->demand != now.demand) report_services_in_use();
   if (udp_) udp_->on_snapshot();
+  if (udp_handover_) udp_handover_->on_snapshot();
   if (refusals_ && before->endpoints != now.endpoints) refusals_->on_snapshot();
+}
+
+void Worker::carry(DatagramSource* datagrams) {
+  if (datagrams != nullptr) udp_ = std::make_unique<UdpRouter>(connections_, *datagrams);
+  udp_handover_ = std::make_unique<UdpHandover>(connections_.udp(), udp_.get());
 }
 
 void Worker::track_refusals(RefusalTracker::Observer observer, std::vector<PinnedDial> inherited) {

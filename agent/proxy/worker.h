@@ -5,7 +5,7 @@
 #include "agent/proxy/listeners/listener_manager.h"
 #include "agent/proxy/probe/path_probe.h"
 #include "agent/proxy/probe/refusal_tracker.h"
-#include "agent/proxy/udp/router.h"
+#include "agent/proxy/udp/udp_handover.h"
 
 namespace mesh::proxy {
 
@@ -24,8 +24,9 @@ class Worker {
   void take(ProxySnapshotPtr snapshot);
   // CallTally::take(), after adding the calls in flight and the links to other agents.
   [[nodiscard]] std::vector<model::PairCounts> take_calls();
-  // This worker carries the host's outbound UDP, from its first snapshot on.
-  void carry(DatagramSource& datagrams) { udp_ = std::make_unique<UdpRouter>(connections_, datagrams); }
+  // This worker carries the host's outbound UDP, unless `datagrams` is null, and moves UDP between processes.
+  void carry(DatagramSource* datagrams);
+  [[nodiscard]] UdpHandover& udp_handover() { return *udp_handover_; }  // REQUIRES carry()
   // This worker runs the host's RefusalTracker, from its first snapshot until it stops accepting.
   void track_refusals(RefusalTracker::Observer observer, std::vector<PinnedDial> inherited);
   void suspect(const PinnedDial& dial, model::ReasonCode reason);
@@ -43,6 +44,7 @@ class Worker {
   Handover handover_{connections_};
   PathProbes probes_{context_};
   std::unique_ptr<UdpRouter> udp_;
+  std::unique_ptr<UdpHandover> udp_handover_;
   std::unique_ptr<RefusalTracker> refusals_;
   std::size_t panics_ = 0;  // entries of the endpoint table that are in panic mode
   net::Timer use_timer_{context_.loop(), [this] { report_services_in_use(); }};

@@ -34,6 +34,7 @@ class WorkQueue;
 namespace mesh::proxy {
 
 class ApiMeter;
+class UdpPorts;
 
 // Requests that wait in a worker's validation queue.
 inline constexpr std::size_t kValidationQueueBytesMax = kCollectedBytesMax;
@@ -65,6 +66,7 @@ struct SharedBudgets {
   TlsFailures tls_failures;
   SessionTable sessions;
   std::atomic<std::size_t> udp_sockets = 0;
+  std::shared_ptr<UdpPorts> udp_ports;  // set by Proxy
   std::shared_ptr<Taps> taps = std::make_shared<Taps>();
   // May be empty; constant once the workers run.
   std::function<void(PinnedDial, model::ReasonCode)> on_unreachable;
@@ -92,6 +94,7 @@ class WorkerContext : public TransportContext {
   [[nodiscard]] RecentFailures& failures() { return budgets_.failures; }
   [[nodiscard]] SessionTable& sessions() { return budgets_.sessions; }
   [[nodiscard]] std::atomic<std::size_t>& udp_sockets() { return budgets_.udp_sockets; }
+  [[nodiscard]] UdpPorts& udp_ports() { return *budgets_.udp_ports; }
   [[nodiscard]] IngressBudgets& ingress() { return ingress_; }
   [[nodiscard]] RequestRates& request_rates() { return budgets_.request_rates; }
   [[nodiscard]] ClusterRates& cluster_rates() { return budgets_.cluster_rates; }

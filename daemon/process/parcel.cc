@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <iterator>
 #include <numeric>
 
 #include "base/os/descriptor_channel.h"
@@ -16,7 +17,9 @@ namespace mesh::daemon {
 
 #define MESH_MANIFEST_FIELDS(F)                                       \
   F(1, std::uint32_t, sockets, "Sockets", "bound ones, which come first") \
-  F(2, ListOf<proxy::ConnectionState>, connections, "Connections", "")
+  F(2, ListOf<proxy::ConnectionState>, connections, "Connections", "") \
+  F(3, bool, has_udp, "HasUDP", "the last of the sockets is a parcel of UDP sockets, which older releases close", kOmitEmpty) \
+  F(4, ListOf<proxy::HandedUdpFlow>, udp_flows, "UDPFlows", "", kOmitEmpty)
 struct Manifest {
   MESH_MESSAGE(Manifest, MESH_MANIFEST_FIELDS)
 };
@@ -39,7 +42,16 @@ Result<std::vector<UniqueFd>> take_descriptors(int socket) {
 }  // namespace
 
 Result<UniqueFd> pack(Parcel parcel) {
-  Manifest manifest{static_cast<std::uint32_t>(parcel.sockets.size()), {}};
+  Manifest manifest;
+  if (parcel.udp) {
+    auto inner = pack({std::move(parcel.udp->sockets), {}});
+    if (!inner.ok()) inner = pack({});  // the successor binds those ports again
+    if (!inner.ok()) return inner;
+    parcel.sockets.push_back(std::move(*inner));
+    manifest.has_udp = true;
+    manifest.udp_flows = std::move(parcel.udp->flows);
+  }
+  manifest.sockets = static_cast<std::uint32_t>(parcel.sockets.size());
   std::vector<int> descriptors{-1};
   for (const UniqueFd& socket : parcel.sockets) descriptors.push_back(socket.get());
   for (proxy::HandedConnection& connection : parcel.connections) {
@@ -74,6 +86,12 @@ Result<Parcel> unpack(UniqueFd parcel) {
   Parcel out;
   auto next = descriptors.begin() + 1;
   for (std::uint32_t n = 0; n < manifest.sockets; ++n) out.sockets.push_back(std::move(*next++));
+  if (manifest.has_udp && !out.sockets.empty()) {
+    auto inner = take_descriptors(out.sockets.back().get());
+    out.sockets.pop_back();
+    out.udp = proxy::HandedUdp{std::move(manifest.udp_flows)};
+    if (inner.ok() && !inner->empty()) std::move(inner->begin() + 1, inner->end(), std::back_inserter(out.udp->sockets));  // after its manifest
+  }
   for (proxy::ConnectionState& state : manifest.connections) {
     UniqueFd source = std::move(*next++);
     UniqueFd destination = state.http ? UniqueFd() : std::move(*next++);

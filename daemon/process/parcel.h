@@ -5,9 +5,11 @@
 // socket. First comes the list (Manifest) in a file of the kernel's memory, then the bound sockets, then two sockets a connection, or one of HTTP.
 #pragma once
 
+#include <optional>
 #include <vector>
 
 #include "agent/proxy/listeners/handed_connection.h"
+#include "agent/proxy/udp/handed_udp.h"
 #include "base/os/fd.h"
 #include "base/result.h"
 
@@ -16,6 +18,7 @@ namespace mesh::daemon {
 struct Parcel {
   std::vector<UniqueFd> sockets;  // net/socket/kept_sockets.h
   std::vector<proxy::HandedConnection> connections;
+  std::optional<proxy::HandedUdp> udp{};
 };
 
 // Errors: Io, also when the kernel does not take so many descriptors (some 140,000).

@@ -5,7 +5,6 @@
 #include "agent/proxy/usage/api_meter.h"
 #include "base/telemetry/log.h"
 #include "daemon/process/memory_file.h"
-#include "daemon/process/parcel.h"
 #include "model/service/drain_evidence.h"
 
 namespace mesh::daemon {
@@ -23,11 +22,19 @@ Drainer::Drainer(net::Loop& loop, Options options)
   drain_timer_.start_after(options_.timeout);
   if (options_.gateway != nullptr) options_.gateway->retire();
   options_.proxy.retire(
-      loop.ref(), [this](std::vector<proxy::HandedConnection> connections) { queue(std::move(connections)); },
-      [this] {
-        drained_ = true;
-        flush();
-      });
+      loop.ref(),
+      [this](std::vector<proxy::HandedConnection> connections) { queue({{}, std::move(connections)}); },
+      [this] { on_empty(); });
+  // Even if there are none, because the successor's datagrams wait for them.
+  options_.proxy.take_udp(loop.ref(), [this](proxy::HandedUdp udp) { queue({{}, {}, std::move(udp)}); });
+}
+
+// Flows may have begun while the tunnels were closing.
+void Drainer::on_empty() {
+  options_.proxy.take_udp(loop_.ref(), [this](proxy::HandedUdp udp) {
+    drained_ = true;
+    udp.empty() ? flush() : queue({{}, {}, std::move(udp)});
+  });
 }
 
 void Drainer::stop(std::string_view reason) {
@@ -99,8 +106,8 @@ Status Drainer::on_policy(const RestartPacket& packet) {
   return {};
 }
 
-void Drainer::queue(std::vector<proxy::HandedConnection> connections) {
-  auto parcel = pack({{}, std::move(connections)});
+void Drainer::queue(Parcel contents) {
+  auto parcel = pack(std::move(contents));
   if (parcel.ok())
     parcels_.push_back(std::move(*parcel));
   else

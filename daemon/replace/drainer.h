@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "agent/proxy/listeners/handed_connection.h"
 #include "daemon/gateway_thread.h"
+#include "daemon/process/parcel.h"
 #include "daemon/replace/drain_policy.h"
 #include "daemon/replace/protocol.h"
 #include "net/loop/timer.h"
@@ -45,7 +45,8 @@ class Drainer {
   [[nodiscard]] Status connect();
   void on_readable();
   [[nodiscard]] Status on_policy(const RestartPacket& packet);
-  void queue(std::vector<proxy::HandedConnection> connections);
+  void queue(Parcel contents);
+  void on_empty();
   void flush();
   void pass_quota_counts();
   void report_calls();

@@ -50,6 +50,7 @@ void Handover::prepare(const model::Config& config, bool has_catalog, UniqueFd s
   info_.run_dir = config.run_dir;
   info_.has_catalog = has_catalog;
   info_.logs_policy = true;
+  info_.passes_udp = has_catalog;
   for (const UniqueFd& socket : net::bound_sockets())
     if (const net::Endpoint local = net::local_endpoint(socket.get()); !local.is_unix())
       info_.ports.push_back(local.address().port);

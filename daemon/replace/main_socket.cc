@@ -92,6 +92,7 @@ Status MainSocket::handle(Client& client, RestartPacket packet) {
     }
     case model::RestartKind::Connections: {
       auto parcel = unpack(std::move(packet.attachment));
+      if (parcel.ok() && parcel->udp) options_.proxy.adopt_udp(std::move(*parcel->udp));
       if (parcel.ok())
         options_.proxy.adopt(std::move(parcel->connections));
       else

@@ -26,7 +26,8 @@ inline constexpr int kLogDescriptor = 4;  // the real standard error; the predec
   F(4, bool, has_catalog, "HasCatalog", "if so, the successor is not ready until it has one too")     \
   F(5, std::optional<std::string>, config, "Config", "rollback: use this instead of the files", kBytes) \
   F(6, std::string, name, "Name", "rollback: the process name", kBytes)                               \
-  F(7, bool, logs_policy, "LogsPolicy", "false in release 0.2.0")
+  F(7, bool, logs_policy, "LogsPolicy", "false in release 0.2.0")                                   \
+  F(8, bool, passes_udp, "PassesUDP", "its first Connections request has the UDP flows")
 struct PredecessorInfo {
   MESH_MESSAGE(PredecessorInfo, MESH_PREDECESSOR_INFO_FIELDS)
 };

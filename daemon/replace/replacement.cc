@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <functional>
 
+#include "agent/proxy/udp/handed_udp.h"
 #include "base/os/resources.h"
 #include "daemon/agent_services.h"
 #include "daemon/replace/handover.h"
@@ -47,6 +48,12 @@ agent::CatalogPredecessor Replacement::catalog_predecessor() const {
 
 Status Replacement::report_loaded() {
   return predecessor_ == nullptr ? Status() : predecessor_->report_loaded();
+}
+
+void Replacement::start_udp(proxy::Proxy& proxy, proxy::HandedUdp stored) const {
+  if (predecessor_ != nullptr && predecessor_->info().passes_udp) return;
+  stored.is_withheld = predecessor_ != nullptr;
+  proxy.adopt_udp(std::move(stored));
 }
 
 Status Replacement::serve(AgentServices& mesh, const model::Config& config,

@@ -37,6 +37,8 @@ class Replacement {
   [[nodiscard]] agent::CatalogPredecessor catalog_predecessor() const;
   // Call when a server has loaded its state, before opening the agent.
   [[nodiscard]] Status report_loaded();
+  // Gives the proxy the UDP flows of a plain restart, unless a predecessor is going to pass its own.
+  void start_udp(proxy::Proxy& proxy, proxy::HandedUdp stored) const;
   // Opens main.sock. on_commit is called in a successor when it has become the main process.
   [[nodiscard]] Status serve(AgentServices& mesh, const model::Config& config,
                              UniqueFunction<void()> on_commit);

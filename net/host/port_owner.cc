@@ -26,6 +26,7 @@ struct SocketLine {
   unsigned state = 0;
   std::uint32_t uid = 0;
   std::uint64_t inode = 0;
+  Address remote{};
 };
 
 std::vector<std::string_view> words_of(std::string_view line) {
@@ -63,7 +64,7 @@ std::optional<SocketLine> parse_line(const std::string& line) {
   const auto uid = parse_integer<std::uint32_t>(words[7]);
   const auto inode = parse_integer<std::uint64_t>(words[9]);
   if (!local || !state || !uid || !inode) return std::nullopt;
-  return SocketLine{*local, *state, *uid, *inode};
+  return SocketLine{*local, *state, *uid, *inode, parse_hex_address(words[2]).value_or(Address{})};
 }
 
 bool in_the_way(const Address& held, const Address& wanted) {
@@ -128,6 +129,18 @@ std::optional<std::string> port_owner(PortProtocol protocol, const Address& wher
   const auto holder = find_port_holder(protocol, where);
   if (!holder.ok() || !*holder) return std::nullopt;
   return (*holder)->description;
+}
+
+std::vector<std::pair<Address, Address>> connected_udp_sockets(std::uint32_t uid) {
+  std::vector<std::pair<Address, Address>> found;
+  for (const char* table : {"/proc/self/net/udp", "/proc/self/net/udp6"}) {
+    std::ifstream in(table);
+    std::string line;
+    for (std::size_t n = 0; n < kSocketLinesMax && std::getline(in, line); ++n)
+      if (const auto socket = parse_line(line); socket && socket->uid == uid && socket->remote.port != 0)
+        found.emplace_back(socket->local, socket->remote);
+  }
+  return found;
 }
 
 }  // namespace mesh::net

@@ -3,6 +3,8 @@
 
 #include <optional>
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "base/result.h"
 #include "net/address.h"
@@ -21,5 +23,8 @@ struct PortHolder {
 };
 // Like port_owner(), but fails if this process lacks the resources to find out.
 [[nodiscard]] Result<std::optional<PortHolder>> find_port_holder(PortProtocol protocol, const Address& where);
+
+// The local and remote address of each of this user's connected UDP sockets.
+[[nodiscard]] std::vector<std::pair<Address, Address>> connected_udp_sockets(std::uint32_t uid);
 
 }  // namespace mesh::net

@@ -33,7 +33,8 @@ constexpr unsigned kClientSlotBits = 14;
 constexpr std::size_t kClientSlots = std::size_t{1} << kClientSlotBits;
 constexpr std::size_t kClientSlotProbes = 4;
 constexpr std::size_t kClientTableBytes = kClientSlots * sizeof(ClientSlot::Entry);
-constexpr int kDatagramPortAttempts = 16;  // the hook rejects a port that a flow of the other family has
+// A port may be reserved, and the hook rejects one that a flow of the other family has.
+constexpr int kDatagramPortAttempts = 64;
 constexpr std::uint32_t kSyntheticNetwork = 0xf7000000;  // 247.0.0.0/8
 
 using ClientTable = std::shared_ptr<ClientSlot::Entry>;  // its first entry
@@ -58,13 +59,30 @@ std::array<std::uint8_t, 16> as_ipv6_bytes(const IpAddress& ip) {
 }
 
 // IPv6 needs IP_FREEBIND for an address that has only a route.
-int bind_client_source(int socket, const IpAddress& source) {
+int bind_client_source(int socket, const IpAddress& source, std::uint16_t port = 0) {
   const int on = 1;
-  const SocketName name = to_socket_name(Address{source, 0});
+  const SocketName name = to_socket_name(Address{source, port});
   if ((source.is_v6() && setsockopt(socket, IPPROTO_IP, IP_FREEBIND, &on, sizeof on) != 0) ||
       ::bind(socket, name.get(), name.size) != 0)
     return errno;
   return 0;
+}
+
+Result<UniqueFd> new_datagram_socket(const Address& to) {
+  UniqueFd socket(::socket(to.ip.is_v4() ? AF_INET : AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  if (!socket) return socket_error("socket", errno);
+  return socket;
+}
+
+// Returns 0 or an errno.
+int connect_to_address(int socket, const Address& to) {
+  const SocketName name = to_socket_name(to);
+  return ::connect(socket, name.get(), name.size) == 0 ? 0 : errno;
+}
+
+// A reply to an IPv4 address cannot be redirected to an IPv6 socket.
+ShownAddresses shown_to_datagram_socket(const Address& to, const ShownAddresses& shown) {
+  return to.ip.is_v6() && shown.client.is_v4() ? ShownAddresses{.client = unknown_client_v6()} : shown;
 }
 
 std::int64_t whole_seconds(MonoTime time) {
@@ -130,37 +148,60 @@ bool is_placeholder_filtered(const Address& to) {
          ::connect(client.get(), name.get(), name.size) != 0 && errno != EINTR;
 }
 
-Result<UniqueFd> connect_datagram_socket(const Address& to, const std::optional<ShownAddresses>& shown) {
+// A socket with a placeholder must not connect from a reserved port, because that replaces the port's client.
+// Any other connects first, so that it is never open to other senders.
+Result<UniqueFd> connect_datagram_socket(const Address& to, const std::optional<ShownAddresses>& shown,
+                                         const std::function<bool(std::uint16_t)>& is_reserved) {
   if (is_namespace_alias(to.ip)) return error(Code::Unsupported, "UDP cannot enter this network namespace");
-  const SocketName name = to_socket_name(to);
   const IpAddress placeholder = to.ip.is_v4() ? kUnknownClientV4 : unknown_client_v6();
-  std::optional<ShownAddresses> addresses = shown;
-  // A reply to an IPv4 address cannot be redirected to an IPv6 socket.
-  if (addresses && to.ip.is_v6() && addresses->client.is_v4()) addresses = {.client = placeholder};
   int failure = 0;
   for (int attempt = 0; attempt < kDatagramPortAttempts; ++attempt) {
-    UniqueFd socket(::socket(name.get()->sa_family, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-    if (!socket) return socket_error("socket", errno);
+    MESH_TRY(socket, new_datagram_socket(to));
     ClientSlot slot;
-    failure = addresses ? slot.claim(socket.get(), placeholder, *addresses, mono_now()) : 0;
-    if (failure == 0 && ::connect(socket.get(), name.get(), name.size) != 0) failure = errno;
+    failure = shown ? slot.claim(socket.get(), placeholder, shown_to_datagram_socket(to, *shown), mono_now())
+                    : connect_to_address(socket.get(), to);
+    if (failure != 0) break;
+    if (is_reserved(local_endpoint(socket.get()).address().port))
+      failure = EADDRINUSE;
+    else if (shown)
+      failure = connect_to_address(socket.get(), to);
     if (failure == 0) return socket;
-    if (failure != EPERM || !addresses) break;
+    if (failure != EPERM && failure != EADDRINUSE) break;
   }
   return socket_error("connecting UDP to " + to.to_string(), failure);
+}
+
+Result<UniqueFd> reopen_datagram_socket(const Address& local, const Address& to) {
+  MESH_TRY(socket, new_datagram_socket(to));
+  int failure = bind_client_source(socket.get(), local.ip, local.port);
+  if (failure == 0) failure = connect_to_address(socket.get(), to);
+  if (failure != 0) return socket_error("reopening a UDP flow", failure);
+  return socket;
+}
+
+void show_datagram_client(int socket, const Address& to, const ShownAddresses& shown) {
+  ClientSlot slot;
+  if (slot.enter(socket, shown_to_datagram_socket(to, shown), mono_now()) == 0)
+    (void)connect_to_address(socket, to);
 }
 
 int ClientSlot::claim(int socket, const IpAddress& placeholder, const ShownAddresses& shown,
                       MonoTime deadline) {
   release();
-  const ClientTable table = current_client_table();
-  if (table == nullptr) {
+  if (!has_client_table()) {
     if (placeholder == kUnknownClientInNamespace || has_client_route())
       return bind_client_source(socket, placeholder);
     const bool can_bind = shown.client_is_own && shown.client.is_v4() == placeholder.is_v4();
     return can_bind ? bind_client_source(socket, shown.client) : EADDRNOTAVAIL;
   }
   if (const int failure = bind_client_source(socket, placeholder); failure != 0) return failure;
+  return enter(socket, shown, deadline);
+}
+
+int ClientSlot::enter(int socket, const ShownAddresses& shown, MonoTime deadline) {
+  release();
+  const ClientTable table = current_client_table();
+  if (table == nullptr) return 0;
   std::uint64_t cookie = 0;
   socklen_t size = sizeof cookie;
   if (getsockopt(socket, SOL_SOCKET, SO_COOKIE, &cookie, &size) != 0) return errno;

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 
@@ -53,7 +54,13 @@ void await_client_table(bool awaited);
 // A non-blocking UDP socket that is connected to `to`. With `shown`, the application sees that client in
 // recvfrom() for as long as the socket is open, provided that `to` can represent its address.
 [[nodiscard]] Result<UniqueFd> connect_datagram_socket(const Address& to,
-                                                       const std::optional<ShownAddresses>& shown);
+                                                       const std::optional<ShownAddresses>& shown,
+                                                       const std::function<bool(std::uint16_t)>& is_reserved);
+// A socket with the addresses that an earlier one had. It receives what the application sends to that one's
+// client, but shows no client before show_datagram_client().
+[[nodiscard]] Result<UniqueFd> reopen_datagram_socket(const Address& local, const Address& to);
+// After a failure the application sees the placeholder.
+void show_datagram_client(int socket, const Address& to, const ShownAddresses& shown);
 
 // One entry of the table. The kernel copies it when the socket connects.
 class ClientSlot {
@@ -67,6 +74,8 @@ class ClientSlot {
   // table is full, EADDRNOTAVAIL without the route. The entry expires after `deadline`, in case of a crash.
   [[nodiscard]] int claim(int socket, const IpAddress& placeholder, const ShownAddresses& shown,
                           MonoTime deadline);
+  // The same for a socket that is already bound. Without a table it does nothing.
+  [[nodiscard]] int enter(int socket, const ShownAddresses& shown, MonoTime deadline);
   void release();
 
   struct Entry;

@@ -1,13 +1,15 @@
 #include "net/socket/flow_socket.h"
 
 #include <linux/sock_diag.h>
+#include <poll.h>
+#include <sys/socket.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 
 #include "base/check.h"
 #include "base/os/uninitialized.h"
-#include "net/socket/sockets.h"
 
 namespace mesh::net {
 namespace {
@@ -25,21 +27,20 @@ FlowSocket::Loss flow_loss_of(int failure) {
 
 }  // namespace
 
-Status FlowSocket::open(UniqueFd socket) {
-  socket_ = std::move(socket);
-  setsockopt(socket_.get(), SOL_SOCKET, SO_RCVBUF, &kFlowReceiveBufferBytes, sizeof kFlowReceiveBufferBytes);
+Status FlowSocket::open(int socket, std::atomic<std::uint32_t>& overflowed) {
+  socket_ = socket;
+  overflowed_ = &overflowed;
+  setsockopt(socket_, SOL_SOCKET, SO_RCVBUF, &kFlowReceiveBufferBytes, sizeof kFlowReceiveBufferBytes);
   return watch();
 }
 
 // Also after each ICMP error, because libuv stops watching a descriptor that has one.
 Status FlowSocket::watch() {
   readable_.reset();
-  MESH_TRY(readable, Readable::watch(loop_, socket_.get(), [this] { receive(); }));
+  MESH_TRY(readable, Readable::watch(loop_, socket_, [this] { receive(); }));
   readable_ = std::move(readable);
   return {};
 }
-
-Address FlowSocket::local() const { return local_endpoint(socket_.get()).address(); }
 
 // ECONNREFUSED concerns an earlier datagram, so the current one is sent again. sendmmsg() discards an error
 // that follows a success. If that error does not recur, it was such a refusal.
@@ -57,7 +58,7 @@ void FlowSocket::send(std::span<const ByteView> datagrams) {
   int previous = 0;  // the result of the last call
   for (std::size_t next = 0; next < datagrams.size();) {
     const auto left = static_cast<unsigned>(datagrams.size() - next);
-    const int sent = sendmmsg(socket_.get(), &messages[next], left, MSG_DONTWAIT | MSG_NOSIGNAL);
+    const int sent = sendmmsg(socket_, &messages[next], left, MSG_DONTWAIT | MSG_NOSIGNAL);
     const int failure = sent > 0 ? 0 : errno;
     if (failure != 0 || previous > 0) {
       had_error = true;
@@ -81,7 +82,7 @@ void FlowSocket::receive() {
     messages[i].msg_hdr.msg_iov = &pieces[i];
     messages[i].msg_hdr.msg_iovlen = 1;
   }
-  const int count = recvmmsg(socket_.get(), messages.data(), kFlowReadBatchMax, MSG_DONTWAIT, nullptr);
+  const int count = recvmmsg(socket_, messages.data(), kFlowReadBatchMax, MSG_DONTWAIT, nullptr);
   if (count < 0) {
     if (errno != EAGAIN) observer_.on_lost(flow_loss_of(errno), 1);
     (void)watch();
@@ -91,15 +92,36 @@ void FlowSocket::receive() {
   for (int i = 0; i < count; ++i)
     datagrams[i] = {static_cast<const char*>(pieces[i].iov_base), messages[i].msg_len};
   observer_.on_datagrams(std::span(datagrams).first(static_cast<std::size_t>(count)));
-  if (count > 1) count_overflow();
+  const std::uint32_t more = count > 1 ? new_overflows(socket_, *overflowed_) : 0;
+  if (more != 0) observer_.on_lost(Loss::Overflow, more);
 }
 
-void FlowSocket::count_overflow() {
+std::vector<std::size_t> readable_sockets(std::span<const int> sockets) {
+  std::vector<pollfd> polled;
+  polled.reserve(sockets.size());
+  for (const int socket : sockets) polled.push_back({.fd = socket, .events = POLLIN, .revents = 0});
+  const bool failed = ::poll(polled.data(), polled.size(), 0) < 0;
+  std::vector<std::size_t> readable;
+  for (std::size_t n = 0; n < polled.size(); ++n)
+    if (failed || polled[n].revents != 0) readable.push_back(n);
+  return readable;
+}
+
+std::uint64_t discard_datagrams(int socket, std::atomic<std::uint32_t>& overflowed) {
+  std::array<mmsghdr, 256> messages{};
+  int count = recvmmsg(socket, messages.data(), messages.size(), MSG_DONTWAIT, nullptr);
+  // The first call may only have returned an ICMP error.
+  if (count < 0) count = recvmmsg(socket, messages.data(), messages.size(), MSG_DONTWAIT, nullptr);
+  return static_cast<std::uint64_t>(std::max(count, 0)) + new_overflows(socket, overflowed);
+}
+
+std::uint32_t new_overflows(int socket, std::atomic<std::uint32_t>& overflowed) {
+  std::uint32_t before = overflowed;
   std::array<std::uint32_t, SK_MEMINFO_VARS> memory{};
   socklen_t size = sizeof memory;
-  if (getsockopt(socket_.get(), SOL_SOCKET, SO_MEMINFO, memory.data(), &size) != 0) return;
-  const std::uint32_t more = memory[SK_MEMINFO_DROPS] - std::exchange(overflowed_, memory[SK_MEMINFO_DROPS]);
-  if (more != 0) observer_.on_lost(Loss::Overflow, more);
+  if (getsockopt(socket, SOL_SOCKET, SO_MEMINFO, memory.data(), &size) != 0) return 0;
+  const std::uint32_t total = memory[SK_MEMINFO_DROPS];
+  return overflowed.compare_exchange_strong(before, total) ? total - before : 0;
 }
 
 }  // namespace mesh::net

@@ -2,12 +2,12 @@
 // receives in batches, and reports every datagram that it knows to be lost. Loop thread only.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <span>
+#include <vector>
 
 #include "base/bytes.h"
-#include "base/os/fd.h"
-#include "net/address.h"
 #include "net/loop/readable.h"
 
 namespace mesh::net {
@@ -28,22 +28,30 @@ class FlowSocket {
 
   FlowSocket(Loop& loop, Observer& observer) : loop_(loop), observer_(observer) {}
 
-  // Takes a connected, non-blocking socket.
-  [[nodiscard]] Status open(UniqueFd socket);
+  // Uses a connected, non-blocking socket. All its readers share `overflowed`, the overflows that they have
+  // reported. Both must outlive this object.
+  [[nodiscard]] Status open(int socket, std::atomic<std::uint32_t>& overflowed);
   // REQUIRES open(), and at most kFlowSendBatchMax datagrams.
   void send(std::span<const ByteView> datagrams);
-  [[nodiscard]] Address local() const;
 
  private:
   [[nodiscard]] Status watch();
   void receive();
-  void count_overflow();
 
   Loop& loop_;
   Observer& observer_;
-  UniqueFd socket_;
+  int socket_ = -1;
   std::unique_ptr<Readable> readable_;
-  std::uint32_t overflowed_ = 0;
+  std::atomic<std::uint32_t>* overflowed_ = nullptr;
 };
+
+// The remaining functions are for sockets that no loop watches. Any thread.
+
+// The positions of those that have a datagram or an error.
+[[nodiscard]] std::vector<std::size_t> readable_sockets(std::span<const int> sockets);
+// Returns how many it has discarded, including new overflows. A flood is left for the next call.
+[[nodiscard]] std::uint64_t discard_datagrams(int socket, std::atomic<std::uint32_t>& overflowed);
+// The datagrams that did not fit the receive buffer since `overflowed` was updated.
+[[nodiscard]] std::uint32_t new_overflows(int socket, std::atomic<std::uint32_t>& overflowed);
 
 }  // namespace mesh::net

@@ -81,6 +81,31 @@ setsockopt(S, 1, 25, "eth0") or die $!;
 $to = pack("S n C4 x8", 2, 7, 127, 128, 1, 1);
 print send(S, "hello", 0, $to) ? "sent" : $! == 1 ? "blocked" : $!, "\\n";
 """,
+    # flow PORT replies with its client's address. flow NAME PORT COMMAND... prints the replies to one socket
+    # of the user shop, before the commands and after each.
+    "usr/bin/flow": """#!/usr/bin/perl
+if (@ARGV == 1) {
+  socket(S, 2, 2, 0);
+  bind(S, pack("S n x12", 2, $ARGV[0])) or die $!;
+  exit if fork;
+  close STDOUT; close STDERR;
+  while (1) { $from = recv(S, $text, 99, 0); send(S, join(".", unpack("x2 n C4", $from)), 0, $from) }
+}
+($name, $port, @commands) = @ARGV;
+$> = getpwnam("shop"); socket(S, 2, 2, 0); $> = 0;
+connect(S, pack("S n a4 x8", 2, $port, scalar gethostbyname($name))) or die $!;
+vec($socket, fileno(S), 1) = 1;
+for $command ("true", @commands) {
+  system("$command >/dev/null") == 0 or die $command;
+  recv(S, $text, 99, 0) while select($ready = $socket, undef, undef, 0);
+  $text = "silence";
+  for (1 .. 20) {
+    send(S, "hello", 0);
+    last if select($ready = $socket, undef, undef, 3) && recv(S, $text, 99, 0);
+  }
+  print "$text\\n";
+}
+""",
     "etc/systemd/system/sender.service": "[Unit]\nStartLimitIntervalSec=0\n[Service]\nType=oneshot\n"
                                          "ExecStart=/usr/bin/perl /etc/sender\n",
     "usr/bin/engine": Path(__file__).with_name("engine").read_text(),
@@ -102,7 +127,7 @@ class Test:
         return [self.steering, self.caller_identity, self.host_facts, self.exposure, self.direct_callers,
                 self.capture, self.exited_senders, self.datagrams, self.bound_sockets,
                 self.port_ranges, self.egress,
-                self.other_namespaces, self.client_addresses,
+                self.other_namespaces, self.client_addresses, self.lasting_flows,
                 self.declared_namespace, self.container_rules,
                 self.crash, self.daemons_stopped,
                 self.reboot, self.reboot_without_bpf, self.policy_without_bpf, self.steering_without_bpf,
@@ -246,6 +271,19 @@ class Test:
             same(self.run(f"{OUTSIDER} get {targets}"), expected)
         self.run(f"rm {file} && meshctl reload")
         return expected
+
+    def lasting_flows(self):
+        """A UDP flow keeps its port and its client's address, whether or not its socket is handed over."""
+        file = "/etc/meshd/conf.d/flow.yaml"
+        services = "services: [{name: flow, udp_ports: [17], preserve_client_ip: true}]"
+        self.run(f"flow 17; echo '{services}' >{file} && meshctl reload")
+        self.run("meshctl intentions allow shop flow")
+        wait_until("a reply", lambda: self.run(f"{SHOP} udp flow.mesh 17").endswith(".10.77.0.1"), 120, 2)
+        seen = self.run("flow flow.mesh 17 'meshctl restart' 'systemctl restart meshd-server' "
+                        "'systemctl stop meshd-server && systemctl start meshd-server'")
+        self.run(f"rm {file} && meshctl reload")
+        expect(seen.endswith(".10.77.0.1"), seen)
+        return same(seen, f"{seen.split()[0]} " * 4)
 
     def declared_namespace(self):
         """The namespace is created after the unit has started, so its mount must propagate."""

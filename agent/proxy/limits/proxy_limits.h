@@ -19,6 +19,8 @@ inline constexpr std::size_t kOutboundPendingMax = 2'048;    // being set up; fe
 inline constexpr std::size_t kPooledConnectionsMax = 1'024;  // idle, between agents
 inline constexpr std::size_t kParkedConnectionsMax = 4'096;  // idle for a minute, between agents, by HTTP
 inline constexpr Duration kRelayStallMax = hours(24 * 365);  // a reader may pause indefinitely
+// For replies to a closing UDP tunnel, and of replies for their flow to resume. DNS clients wait as long.
+inline constexpr Duration kUdpReplyWait = seconds(5);
 
 struct CandidateOptions {
   Duration ejection_time = seconds(5);  // doubles with each failed retry
@@ -51,6 +53,7 @@ struct ProxyLimits {
   Duration pool_status_timeout = milliseconds(500);  // then a new connection replaces the pooled one
   Duration pool_idle_timeout = seconds(15);          // of a pooled TCP connection between agents
   std::size_t client_bytes_max = kQueuedBytesMax;    // for the HTTP connections of one external address
+  Duration udp_reply_wait = kUdpReplyWait;
 };
 
 }  // namespace mesh::proxy

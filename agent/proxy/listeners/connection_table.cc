@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "agent/proxy/udp/delivery.h"
+
 namespace mesh::proxy {
 namespace {
 
@@ -94,6 +96,12 @@ void ConnectionTable::drain(Scope scope, MonoTime deadline, UniqueFunction<void(
 void ConnectionTable::hold(MonoTime deadline) {
   held_until_ = deadline;
   for (Connection* connection : all()) connection->hold(deadline);
+}
+
+MonoTime ConnectionTable::udp_reply_deadline() const {
+  const MonoTime now = worker_.loop().now();
+  const MonoTime latest = held_until_.value_or(drain_timer_.deadline()) - kUdpClosingTimeMax;
+  return std::clamp<MonoTime>(latest, now, now + worker_.limits().udp_reply_wait);
 }
 
 void ConnectionTable::tell_if_ending(Connection& connection) const {

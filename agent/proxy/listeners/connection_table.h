@@ -58,6 +58,8 @@ class ConnectionTable {
   void hold(MonoTime deadline);
   [[nodiscard]] bool is_held() const { return held_until_.has_value(); }
   [[nodiscard]] bool hold_expired() const { return held_until_ && worker_.loop().now() >= *held_until_; }
+  // Until when a UDP tunnel that begins to close now may wait for replies.
+  [[nodiscard]] MonoTime udp_reply_deadline() const;
   // Applies a running drain() or hold() to a connection that has just changed protocol.
   void tell_if_ending(Connection& connection) const;
 

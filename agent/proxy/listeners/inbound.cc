@@ -275,7 +275,7 @@ void InboundConnection::serve_udp(const LocalInstance* instance, const std::stri
 }
 
 void InboundConnection::wind_down() {
-  if (udp_) udp_->wind_down();
+  if (udp_) udp_->wind_down(table_.udp_reply_deadline());
   if (watch_) finish({});
 }
 

@@ -6,23 +6,24 @@
 
 namespace mesh::proxy {
 
-inline constexpr std::size_t kUdpSocketsMax = 16'384;  // of the host; fewer than its ephemeral ports
 inline constexpr std::size_t kUdpSocketsPerCallerMax = 4'096;
 inline constexpr std::size_t kUdpSocketsGuaranteed = 64;  // per worker
 
 struct UdpContext {
-  explicit UdpContext(WorkerContext& context)
-      : worker(context),
-        meters(context),
-        sockets(context.loop(),
-                {.per_caller = kUdpSocketsPerCallerMax,
-                 .total = std::min(kUdpSocketsMax, context.limits().connections_max / 4),
-                 .guaranteed = kUdpSocketsGuaranteed},
-                context.udp_sockets(), context.metrics().families().udp_flows.with({"inbound"})) {}
+  explicit UdpContext(WorkerContext& context);
+
+  // Sweeps `ports` for as long as some are parked.
+  void sweep_soon();
 
   WorkerContext& worker;
+  UdpPorts& ports;  // of all workers
   UdpMeters meters;
   UdpFlowTable sockets;  // the flows to this host's applications
+
+ private:
+  void sweep();
+
+  net::Timer sweep_timer_;
 };
 
 }  // namespace mesh::proxy

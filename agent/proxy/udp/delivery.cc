@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "base/hash.h"
 #include "net/host/own_address.h"
 #include "net/socket/flow_socket.h"
 
@@ -53,16 +54,26 @@ EndReport udp_drop_report(ReasonCode reason) {
 
 class UdpDelivery::Flow final : public UdpFlowTable::Flow, net::FlowSocket::Observer {
  public:
-  Flow(UdpDelivery& owner, std::uint32_t id)
+  Flow(UdpDelivery& owner, std::uint32_t id, UdpPorts::Lease port)
       : UdpFlowTable::Flow(owner.context_.sockets, owner.options_.caller),
+        lease(std::move(port)),
         socket(owner.loop_, *this),
         owner_(owner),
         id_(id) {}
+  ~Flow() override {
+    owner_.context_.ports.park(lease, {used_at(), is_evicted_}, owner_.loop_.now());
+    owner_.context_.sweep_soon();
+  }
 
+  const UdpPorts::Lease lease;
   net::FlowSocket socket;
+  bool shows_client = true;  // false from its resumption to its next datagram
 
  private:
-  void expire() override { owner_.flows_.erase(owner_.flows_.find(id_)); }
+  void expire() override {
+    is_evicted_ = true;
+    owner_.flows_.erase(owner_.flows_.find(id_));
+  }
   void on_datagrams(std::span<const ByteView> datagrams) override {
     touch(true);
     owner_.send_replies(id_, datagrams);
@@ -73,6 +84,7 @@ class UdpDelivery::Flow final : public UdpFlowTable::Flow, net::FlowSocket::Obse
 
   UdpDelivery& owner_;
   const std::uint32_t id_;
+  bool is_evicted_ = false;
 };
 
 UdpDelivery::UdpDelivery(UdpContext& context, const LocalInstance& instance, Options options,
@@ -142,13 +154,16 @@ void UdpDelivery::check_instance() {
   checked_ = snapshot.instances;
   const LocalInstance* now = find_instance(snapshot, instance_.id, instance_.service);
   is_stale_ = check_udp_port(now, options_.port).has_value();
-  if (is_stale_) return go_away();
+  if (is_stale_) {
+    flows_.clear();
+    return go_away(loop_.now());
+  }
   if (*now == instance_) return;
   const LocalInstance before = std::exchange(instance_, *now);
   // The client is determined when a tunnel opens, so this setting needs a new tunnel.
   if (before.client_ip.has_value() != now->client_ip.has_value()) {
     instance_.client_ip = before.client_ip;
-    go_away();
+    go_away(loop_.now() + context_.worker.limits().udp_reply_wait);
   }
   target_expires_ = {};
   if (before.udp.at(options_.port) == now->udp.at(options_.port) && before.ranges_ip == now->ranges_ip)
@@ -166,7 +181,7 @@ bool UdpDelivery::write(ByteView data) {
 bool UdpDelivery::deliver() {
   check_instance();
   ByteView rest = input_;
-  bool blocked = instance_.client_ip && net::is_client_table_awaited();
+  bool blocked = context_.ports.is_awaited() || (instance_.client_ip && net::is_client_table_awaited());
   if (!blocked) update_target();
   while (!blocked) {
     std::array<ByteView, net::kFlowSendBatchMax> run;
@@ -175,6 +190,7 @@ bool UdpDelivery::deliver() {
     for (ByteView next = rest; count < run.size(); rest = next) {
       const auto frame = take_udp_frame(next);
       if (!frame || (count != 0 && (frame->kind != UdpFrame::Kind::Datagram || frame->value != id))) break;
+      if (frame->kind == UdpFrame::Kind::Name) take_name(*frame);
       if (frame->kind != UdpFrame::Kind::Datagram) continue;
       id = frame->value;
       run[count++] = frame->payload;
@@ -197,7 +213,7 @@ bool UdpDelivery::deliver_run(std::uint32_t id, std::span<const ByteView>& datag
   while (flow != nullptr && !datagrams.empty()) {
     const std::size_t size = datagrams.front().size();
     if (!pacer_.take(size) &&
-        !pacer_.measure_and_take(size, udp_receiver(flow->socket.local(), target_), loop_.now())) {
+        !pacer_.measure_and_take(size, udp_receiver(flow->lease.record().local, target_), loop_.now())) {
       if (!pacer_.is_overloaded(has_replies_)) return false;
       drop(ReasonCode::Overloaded, static_cast<std::uint32_t>(datagrams.size()));
       break;
@@ -205,6 +221,7 @@ bool UdpDelivery::deliver_run(std::uint32_t id, std::span<const ByteView>& datag
     std::size_t count = 1;
     while (count < datagrams.size() && pacer_.take(datagrams[count].size())) ++count;
     flow->socket.send(datagrams.first(count));
+    delivered_at_ = loop_.now();
     note_traffic();
     count_taken(datagrams.first(count));
     datagrams = datagrams.subspan(count);
@@ -219,19 +236,60 @@ UdpDelivery::Flow* UdpDelivery::flow_for(std::uint32_t id, std::uint32_t datagra
     drop(ReasonCode::InstanceUnknown, datagrams);
     return nullptr;
   }
-  if (const auto found = flows_.find(id); found != flows_.end()) {
-    found->second->touch(false);
-    return found->second.get();
+  const auto found = flows_.find(id);
+  if (Flow* flow = found != flows_.end() ? found->second.get() : resume_flow(id)) {
+    flow->touch(false);
+    // Not earlier, because the programs of 0.4.0's helper forget the application's socket until it receives.
+    if (const auto client = std::exchange(flow->shows_client, true) ? std::nullopt : shown())
+      net::show_datagram_client(flow->lease.socket(), target_, *client);
+    return flow;
   }
-  auto flow = std::make_unique<Flow>(*this, id);
-  std::optional<net::ShownAddresses> shown;
-  if (instance_.client_ip) shown = shown_addresses(*instance_.client_ip, target_.ip, options_.client);
-  auto socket = net::connect_datagram_socket(target_, shown);
-  const Status opened = socket.ok() ? flow->socket.open(std::move(*socket)) : Status(socket.error());
-  if (opened.ok()) return flows_.emplace(id, std::move(flow)).first->second.get();
-  if (options_.meter) options_.meter->dropped({ReasonCode::HostUnreachable, opened.error().message, {}}, 0);
+  auto lease = context_.ports.open({{}, target_, key_of(id), options_.source, instance_.service}, shown());
+  const Result<Flow*> flow = lease.ok() ? add_flow(id, std::move(*lease)) : Result<Flow*>(lease.error());
+  if (flow.ok()) return *flow;
+  if (options_.meter) options_.meter->dropped({ReasonCode::HostUnreachable, flow.error().message, {}}, 0);
   drop(ReasonCode::HostUnreachable, datagrams);
   return nullptr;
+}
+
+// The flow resumes immediately, because its application may send before its client does.
+void UdpDelivery::take_name(const UdpFrame& frame) {
+  if (frame.payload.size() != kUdpNameBytes || is_stale_) return;
+  named_ = {frame.value, read_be64(frame.payload)};
+  if (const auto found = flows_.find(frame.value); found != flows_.end()) {
+    if (found->second->lease.record().key.name == named_.second) return;
+    flows_.erase(found);
+  }
+  (void)resume_flow(frame.value);
+}
+
+std::optional<net::ShownAddresses> UdpDelivery::shown() const {
+  if (!instance_.client_ip) return std::nullopt;
+  return shown_addresses(*instance_.client_ip, target_.ip, options_.client);
+}
+
+// The source chooses only the name, so it cannot resume the flow of another caller or host.
+UdpFlowKey UdpDelivery::key_of(std::uint32_t id) const {
+  const auto client = shown();
+  const std::string owner =
+      fmt::format("{}\n{}\n{}\n{}\n{}\n{}", options_.source, options_.source_node_id, instance_.service,
+                  instance_.id, target_.to_string(), client ? client->client.to_string() : std::string());
+  return {xxh3_64(owner), named_.first == id ? named_.second : 0};
+}
+
+Result<UdpDelivery::Flow*> UdpDelivery::add_flow(std::uint32_t id, UdpPorts::Lease lease) {
+  auto flow = std::make_unique<Flow>(*this, id, std::move(lease));
+  MESH_TRY_STATUS(flow->socket.open(flow->lease.socket(), flow->lease.overflowed()));
+  return flows_.emplace(id, std::move(flow)).first->second.get();
+}
+
+UdpDelivery::Flow* UdpDelivery::resume_flow(std::uint32_t id) {
+  auto lease = context_.ports.resume(key_of(id));
+  if (!lease) return nullptr;
+  const Result<Flow*> flow = add_flow(id, std::move(*lease));
+  if (!flow.ok()) return nullptr;
+  (*flow)->shows_client = false;
+  return *flow;
 }
 
 void UdpDelivery::note_traffic() {
@@ -269,19 +327,36 @@ void UdpDelivery::resume() {
   observer_.on_caught_up();
 }
 
-void UdpDelivery::go_away() {
+void UdpDelivery::go_away(MonoTime latest) {
+  stays_until_ = std::min(stays_until_, latest);
   goes_away_ = true;
   report_within({});
 }
 
+// A source that names its flows has already waited for their replies.
 void UdpDelivery::close() {
   closing_ = true;
-  if (resume_timer_.deadline() == kNever) close_timer_.start_after(kUdpLastReplyTime);
+  if (resume_timer_.deadline() != kNever) return;
+  const MonoTime now = loop_.now();
+  const MonoTime awaited = std::min<MonoTime>(delivered_at_ + context_.worker.limits().udp_reply_wait,
+                                              now + kUdpOlderPeerReplyWait);
+  const MonoTime due = named_.second != 0 ? now : std::min(awaited, stays_until_);
+  close_timer_.start_at(std::max<MonoTime>(due, now + kUdpLastReplyTime));
+}
+
+// Later replies wait in the parked ports.
+void UdpDelivery::finish() {
+  flows_.clear();
+  goes_away_ = false;
+  report();
+  observer_.on_closed();
 }
 
 void UdpDelivery::abandon(const EndReport& report) {
   std::uint64_t count = 0;
-  for (ByteView rest = input_; take_udp_frame(rest);) ++count;
+  ByteView rest = input_;
+  while (const auto frame = take_udp_frame(rest))
+    if (frame->kind == UdpFrame::Kind::Datagram) ++count;
   if (count != 0 && options_.meter) options_.meter->dropped(report, count);
 }
 
@@ -300,7 +375,10 @@ void UdpDelivery::report() {
   }
   if (taken_ != 0 && options_.meter) options_.meter->succeeded();
   append_udp_frame(frames, {UdpFrame::Kind::Received, std::exchange(taken_, 0)});
-  if (std::exchange(goes_away_, false)) append_udp_frame(frames, {UdpFrame::Kind::GoAway});
+  if (std::exchange(goes_away_, false)) {
+    const auto left = std::max<std::int64_t>((stays_until_ - loop_.now()) / milliseconds(1), 1);
+    append_udp_frame(frames, {UdpFrame::Kind::GoAway, static_cast<std::uint32_t>(left)});
+  }
   observer_.on_frames(frames);
 }
 

@@ -10,10 +10,13 @@
 #include "agent/proxy/udp/context.h"
 #include "agent/proxy/udp/frames.h"
 #include "agent/proxy/udp/pacer.h"
+#include "agent/proxy/udp/ports.h"
 
 namespace mesh::proxy {
 
 inline constexpr Duration kUdpClosingTimeMax = seconds(2);  // of a tunnel
+// For replies, if the other agent is of a release that gives up kUdpClosingTimeMax after it began to close.
+inline constexpr Duration kUdpOlderPeerReplyWait = milliseconds(1500);
 
 // Why the instance, which may be null, cannot receive datagrams at this port.
 [[nodiscard]] std::optional<EndReport> check_udp_port(const LocalInstance* instance, const std::string& port);
@@ -44,8 +47,8 @@ class UdpDelivery {
 
   // Takes any part of the tunnel's bytes. False: wait for on_caught_up() before writing more.
   [[nodiscard]] bool write(ByteView data);
-  // Asks the source to end the tunnel.
-  void go_away();
+  // Asks the source to end the tunnel. It may wait for replies until then.
+  void go_away(MonoTime latest);
   // on_closed() follows once the backlog is delivered and the last replies have had time to arrive.
   void close();
   // Counts the backlog as dropped, before the delivery is destroyed.
@@ -59,7 +62,12 @@ class UdpDelivery {
   void check_instance();
   [[nodiscard]] bool deliver();
   [[nodiscard]] bool deliver_run(std::uint32_t id, std::span<const ByteView>& datagrams);
+  void take_name(const UdpFrame& frame);
   [[nodiscard]] Flow* flow_for(std::uint32_t id, std::uint32_t datagrams);
+  [[nodiscard]] std::optional<net::ShownAddresses> shown() const;
+  [[nodiscard]] UdpFlowKey key_of(std::uint32_t id) const;
+  [[nodiscard]] Result<Flow*> add_flow(std::uint32_t id, UdpPorts::Lease lease);
+  [[nodiscard]] Flow* resume_flow(std::uint32_t id);
   void note_traffic();
   void count_taken(std::span<const ByteView> datagrams);
   void send_replies(std::uint32_t id, std::span<const ByteView> datagrams);
@@ -67,6 +75,7 @@ class UdpDelivery {
   void resume();
   void report_within(Duration time);
   void report();
+  void finish();
 
   UdpContext& context_;
   net::Loop& loop_;
@@ -77,6 +86,9 @@ class UdpDelivery {
   net::Address target_;
   MonoTime target_expires_{};
   std::unordered_map<std::uint32_t, std::unique_ptr<Flow>> flows_;
+  std::pair<std::uint32_t, std::uint64_t> named_{};  // the flow and name of the last Name frame
+  MonoTime delivered_at_{};
+  MonoTime stays_until_ = kNever;
   UdpPacer pacer_;
   Bytes input_;
   std::uint32_t taken_ = 0;                           // since the last report
@@ -87,10 +99,7 @@ class UdpDelivery {
   bool closing_ = false;
   net::Timer resume_timer_{loop_, [this] { resume(); }};
   net::Timer report_timer_{loop_, [this] { report(); }};
-  net::Timer close_timer_{loop_, [this] {
-                            report();
-                            observer_.on_closed();
-                          }};
+  net::Timer close_timer_{loop_, [this] { finish(); }};
 };
 
 // For logs, if a destination reports a drop for this reason.

@@ -36,6 +36,7 @@ class UdpFlowTable {
     Flow& operator=(const Flow&) = delete;
 
     void touch(bool is_reply);
+    [[nodiscard]] MonoTime used_at() const { return used_at_; }
 
    private:
     friend class UdpFlowTable;

@@ -9,6 +9,7 @@
 namespace mesh::proxy {
 
 inline constexpr std::size_t kUdpFrameHeaderBytes = 7;
+inline constexpr std::size_t kUdpNameBytes = 8;
 
 struct UdpFrame {
   // A receiver skips other values.
@@ -16,7 +17,8 @@ struct UdpFrame {
     Datagram,  // value: the flow
     Received,  // value: how many more datagrams the destination has taken from the tunnel
     Dropped,   // value: how many it has dropped; payload: one byte, the reason code
-    GoAway,    // the source should end the tunnel
+    GoAway,    // the source should end the tunnel; value: the milliseconds that it may wait for replies
+    Name,      // value: the flow; payload: its name, which is the same in every tunnel and process
   };
   Kind kind = Kind::Datagram;
   std::uint32_t value = 0;

@@ -25,10 +25,10 @@ void InboundUdpTunnel::start(ByteView early, std::shared_ptr<net::StreamShare> s
   if (!early.empty()) on_data(early);
 }
 
-void InboundUdpTunnel::wind_down() {
-  if (deadline_.deadline() != kNever) return;
-  deadline_.start_after(kUdpClosingTimeMax);
-  delivery_.go_away();
+void InboundUdpTunnel::wind_down(MonoTime latest) {
+  if (deadline_.deadline() <= latest + kUdpClosingTimeMax) return;
+  deadline_.start_at(latest + kUdpClosingTimeMax);
+  if (!is_closed_) delivery_.go_away(latest);
 }
 
 void InboundUdpTunnel::on_data(ByteView data) {
@@ -40,6 +40,7 @@ void InboundUdpTunnel::on_failed(const Error& error) {
 }
 
 void InboundUdpTunnel::on_closed() {
+  is_closed_ = true;
   stream_->shutdown_write();
   if (stream_->queued_bytes() == 0) end({});
 }

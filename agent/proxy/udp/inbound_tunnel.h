@@ -20,7 +20,8 @@ class InboundUdpTunnel final : net::StreamObserver, UdpDelivery::Observer {
 
   // `early` followed the preface.
   void start(ByteView early, std::shared_ptr<net::StreamShare> share);
-  void wind_down();
+  // Replies are returned until `latest`. A later call can only shorten that.
+  void wind_down(MonoTime latest);
 
  private:
   void on_data(ByteView data) override;
@@ -39,6 +40,7 @@ class InboundUdpTunnel final : net::StreamObserver, UdpDelivery::Observer {
   UdpDelivery delivery_;
   OnEnd on_end_;
   net::Timer deadline_;
+  bool is_closed_ = false;
 };
 
 }  // namespace mesh::proxy

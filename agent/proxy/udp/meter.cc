@@ -34,12 +34,14 @@ void UdpMeter::replied(std::size_t bytes) const {
 
 void UdpMeter::dropped(const EndReport& report, std::uint64_t count) {
   if (!failure_) failure_ = report;
-  if (count == 0) return;
-  const auto [at, fresh] = drops_.try_emplace(report.reason);
+  if (count != 0) count_drops(report.reason, count);
+}
+
+void UdpMeter::count_drops(model::ReasonCode reason, std::uint64_t count) {
+  const auto [at, fresh] = drops_.try_emplace(reason);
   if (fresh)
-    at->second =
-        worker_.metrics().families().udp_dropped.with({direction_name(pair_.direction), pair_.source.text(),
-                                                       pair_.destination.text(), enum_text(report.reason)});
+    at->second = worker_.metrics().families().udp_dropped.with(
+        {direction_name(pair_.direction), pair_.source.text(), pair_.destination.text(), enum_text(reason)});
   at->second.add(count);
 }
 

@@ -26,6 +26,8 @@ class UdpMeter {
   void succeeded() { has_success_ = true; }
   // With a count of 0 the call fails although nothing is lost yet.
   void dropped(const EndReport& report, std::uint64_t count = 1);
+  // Only in the metric of drops.
+  void count_drops(model::ReasonCode reason, std::uint64_t count);
 
  private:
   friend class UdpMeters;

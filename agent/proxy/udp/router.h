@@ -1,5 +1,6 @@
 // Takes the datagrams of this host's applications, identifies each flow's caller, selects its instance and
 // passes them to a tunnel. A flow stays with its instance until that fails or becomes unhealthy.
+// It outlives its tunnel: the router opens another one, so that the instance can still send to it.
 // Worker loop only.
 #pragma once
 
@@ -9,6 +10,7 @@
 #include <variant>
 #include <vector>
 
+#include "agent/proxy/udp/handed_udp.h"
 #include "agent/proxy/udp/source.h"
 #include "agent/proxy/udp/tunnel.h"
 
@@ -19,6 +21,8 @@ inline constexpr std::size_t kUdpFlowsPerCallerMax = 16'384;
 // Between two dials of the same tunnel. Datagrams wait for the next dial; none is dropped because of an
 // earlier failure.
 inline constexpr Duration kUdpRetryInterval = seconds(1);
+// Attempts, one each kUdpRetryInterval, to replace a tunnel whose flows send nothing.
+inline constexpr int kUdpResumeRoundsMax = 30;
 
 class UdpRouter final : DatagramReceiver {
  public:
@@ -26,15 +30,19 @@ class UdpRouter final : DatagramReceiver {
   UdpRouter(ConnectionTable& table, DatagramSource& source);
   ~UdpRouter() override;
 
-  // The first call starts the source.
-  void on_snapshot();
+  void on_snapshot() { ++generation_; }
+  // Starts the source, once. REQUIRES a snapshot.
+  void start();
   // Leaves new datagrams to the next process. Replies are still returned.
   void stop();
+  // For the next process, which resumes them with adopt(). That REQUIRES a snapshot.
+  [[nodiscard]] std::vector<HandedUdpFlow> routed_flows() const;
+  void adopt(const std::vector<HandedUdpFlow>& handed);
 
   // The remaining methods are for tunnels.
 
   // Both return false if the datagram is dropped.
-  [[nodiscard]] bool reply(std::uint32_t id, ByteView payload, std::uint64_t tunnel);
+  [[nodiscard]] bool reply(std::uint32_t id, ByteView payload, std::uint64_t lineage);
   // A datagram of a tunnel that never opened. flush() must follow.
   [[nodiscard]] bool resend(std::uint32_t id, ByteView payload, std::uint64_t tunnel);
   void flush();
@@ -44,6 +52,11 @@ class UdpRouter final : DatagramReceiver {
   void delay(const std::string& key, MonoTime since);
   // The flows of the tunnel with this key move to another instance, if there is one.
   void avoid(const std::string& key);
+  // An open tunnel ends although its flows do not. They resume on a new one, unless the destination rejects
+  // it.
+  void on_interrupted(const UdpTunnel& tunnel);
+  void on_opened(const UdpTunnel& tunnel);
+  void forget_interruption(const UdpTunnel& tunnel) { interrupted_.erase(tunnel.lineage()); }
   [[nodiscard]] Places& chunks() { return chunks_; }
 
  private:
@@ -51,14 +64,25 @@ class UdpRouter final : DatagramReceiver {
   struct History {
     MonoTime next_dial{};
     MonoTime failed_at{};
+    std::uint64_t lineage = 0;
+  };
+  enum class Pick : std::uint8_t {
+    Any,
+    NotFailed,  // instances that have just failed are no option
+    Same,       // prefers the flow's instance even if it has failed
   };
   using Choice = std::variant<UdpTarget, EndReport>;
 
   void on_datagram(const SenderFlow& key, const CallerFacts& caller, ByteView payload) override;
   void on_batch_end(std::uint64_t lost) override;
+  [[nodiscard]] Flow& flow_of(const SenderFlow& key, const CallerFacts& caller);
   void forward(Flow& flow, ByteView payload);
-  void route(Flow& flow, bool may_retry = true);
-  [[nodiscard]] Choice choose(const Flow& flow, const UdpTarget& asked, bool may_retry);
+  void route(Flow& flow, Pick pick = Pick::Any);
+  // Fills in `asked`.
+  [[nodiscard]] Choice identify_and_choose(const Flow& flow, UdpTarget& asked, Pick pick);
+  [[nodiscard]] Choice choose(const Flow& flow, const UdpTarget& asked, Pick pick);
+  void resume_flows();
+  [[nodiscard]] UdpTunnel* tunnel_to_resume(const Flow& flow);
   [[nodiscard]] UdpTunnel& tunnel_to(UdpTarget target);
   [[nodiscard]] History& history_of(const std::string& key);
   void forget_history();
@@ -77,8 +101,9 @@ class UdpRouter final : DatagramReceiver {
   Places chunks_;  // by caller
   // A flow's route, including its pointer to a tunnel, is valid only in the generation that it was chosen in.
   std::uint64_t generation_ = 1;
-  std::uint32_t last_id_ = 0;
+  std::map<std::uint64_t, int> interrupted_;  // the rounds that are left, by lineage
   std::uint64_t last_serial_ = 0;
+  net::Timer resume_timer_{worker_.loop(), [this] { resume_flows(); }};
   net::Timer history_timer_{worker_.loop(), [this] { forget_history(); }};
 };
 

@@ -17,13 +17,13 @@ std::string UdpTarget::key() const {
                      at == nullptr ? std::string_view() : std::string_view(at->instance_id));
 }
 
-UdpTunnel::UdpTunnel(ConnectionTable& table, UdpRouter& router, UdpTarget target, std::uint64_t serial,
+UdpTunnel::UdpTunnel(ConnectionTable& table, UdpRouter& router, UdpTarget target, Numbers numbers,
                      MonoTime not_before)
     : Connection(table, Direction::Outbound),
       router_(router),
       target_(std::move(target)),
       key_(target_.key()),
-      serial_(serial),
+      numbers_(numbers),
       meter_(table.udp().meters.of(
           {Direction::Outbound, target_.source, target_.service, target_.candidate.endpoint})),
       began_(not_before),
@@ -136,7 +136,9 @@ void UdpTunnel::opened() {
   silent_rounds_ = 0;
   target_.among->connected(target_.candidate.use, now - began_, now);
   ByteView rest = queue_;
-  while (const auto frame = take_udp_frame(rest)) meter_->sent(frame->payload.size());
+  while (const auto frame = take_udp_frame(rest))
+    if (frame->kind == UdpFrame::Kind::Datagram) meter_->sent(frame->payload.size());
+  router_.on_opened(*this);
   silence_timer_.stop();
   timer_.start_after(closing_ ? kUdpClosingTimeMax : kUdpIdleTimeout);
   write_queue();
@@ -146,6 +148,11 @@ void UdpTunnel::opened() {
 
 void UdpTunnel::fail(EndReport report, bool try_others) {
   router_.delay(key_, worker_.loop().now());
+  if (!try_others) router_.forget_interruption(*this);
+  if (unconfirmed_ == 0) {  // it was only to resume flows, so no application has noticed
+    if (try_others) router_.avoid(key_);
+    return finish({ReasonCode::Draining, std::move(report.text), {}});
+  }
   if (try_others) {
     blame(report);
     reroute(report);
@@ -168,8 +175,10 @@ void UdpTunnel::reroute(const EndReport& report) {
   consume(queue_.size());
   unconfirmed_ = 0;
   ByteView rest = queue;
-  while (const auto frame = take_udp_frame(rest))
-    if (!router_.resend(frame->value, frame->payload, serial_)) meter_->dropped(report);
+  while (const auto frame = take_udp_frame(rest)) {
+    if (frame->kind == UdpFrame::Kind::Datagram && !router_.resend(frame->value, frame->payload, serial()))
+      meter_->dropped(report);
+  }
   router_.flush();
 }
 
@@ -177,8 +186,10 @@ void UdpTunnel::on_silence() {
   const EndReport report{ReasonCode::HostTimeout, "the destination agent does not respond", {}};
   // The reset also discards what the kernel would still retransmit.
   if (++silent_rounds_ > kUdpSilentRoundsMax) return open_ ? cut(report) : fail(report, true);
-  meter_->dropped(report, 0);
-  blame(report);
+  if (unconfirmed_ != 0) {
+    meter_->dropped(report, 0);
+    blame(report);
+  }
   silence_timer_.start_after(kUdpRetryInterval);
 }
 
@@ -212,10 +223,20 @@ void UdpTunnel::consume(std::size_t bytes) {
   if (chunks_ > needed) router_.chunks().leave(target_.caller(), std::exchange(chunks_, needed) - needed);
 }
 
-void UdpTunnel::send(std::uint32_t flow, ByteView payload) {
-  if (!reserve(kUdpFrameHeaderBytes + payload.size()))
+bool UdpTunnel::name(UdpFlowId flow) {
+  if (named_ == flow.name) return true;
+  if (!reserve(kUdpFrameHeaderBytes + kUdpNameBytes)) return false;
+  named_ = flow.name;
+  Bytes payload;
+  append_be64(payload, flow.name);
+  append_udp_frame(queue_, {UdpFrame::Kind::Name, flow.number, payload});
+  return true;
+}
+
+void UdpTunnel::send(UdpFlowId flow, ByteView payload) {
+  if (!name(flow) || !reserve(kUdpFrameHeaderBytes + payload.size()))
     return meter_->dropped({ReasonCode::Overloaded, "the queue to the destination is full", {}});
-  append_udp_frame(queue_, {UdpFrame::Kind::Datagram, flow, payload});
+  append_udp_frame(queue_, {UdpFrame::Kind::Datagram, flow.number, payload});
   ++unconfirmed_;
   sent_bytes_ += payload.size();
   if (open_) meter_->sent(payload.size());
@@ -238,10 +259,14 @@ void UdpTunnel::write_queue() {
     silence_timer_.start_after(worker_.limits().attempt_time);
   while (!paused_ && written_ < queue_.size()) {
     const ByteView piece = ByteView(queue_).substr(written_, kUdpChunkBytes);
+    if (unconfirmed_ != 0) sent_at_ = written_at_;
     paused_ = !(stream_ ? stream_->write(piece) : delivery_->write(piece));
     consume(piece.size());
   }
   if (!closing_ || !queue_.empty()) return;
+  const MonoTime due = std::min<MonoTime>(replies_until_, sent_at_ + worker_.limits().udp_reply_wait);
+  timer_.start_at(std::max(due, written_at_) + kUdpClosingTimeMax);
+  if (written_at_ < due) return batch_timer_.start_at(due);
   closed_ = true;
   stream_ ? stream_->shutdown_write() : delivery_->close();
 }
@@ -267,7 +292,7 @@ void UdpTunnel::take(const UdpFrame& frame) {
   if (frame.kind == UdpFrame::Kind::Datagram) {
     has_replies_ = true;
     received_bytes_ += frame.payload.size();
-    if (router_.reply(frame.value, frame.payload, serial_)) return meter_->replied(frame.payload.size());
+    if (router_.reply(frame.value, frame.payload, lineage())) return meter_->replied(frame.payload.size());
     meter_->dropped({ReasonCode::ResetBySource, "a reply could not be returned to its sender", {}});
   } else if (frame.kind == UdpFrame::Kind::Received && frame.value != 0) {
     unconfirmed_ -= std::min<std::uint64_t>(unconfirmed_, frame.value);
@@ -282,15 +307,19 @@ void UdpTunnel::take(const UdpFrame& frame) {
     refused_at_ = now;
     blame(report);
   } else if (frame.kind == UdpFrame::Kind::GoAway) {
-    wind_down();
+    if (!closing_) router_.on_interrupted(*this);
+    close_by(now + (frame.value == 0 ? kUdpOlderPeerReplyWait : Duration(milliseconds(frame.value))));
   }
 }
 
 // ---- the end ----
 
-// Delivers what is queued, and waits for the last replies.
-void UdpTunnel::wind_down() {
-  if (std::exchange(closing_, true)) return;
+void UdpTunnel::wind_down() { close_by(table_.udp_reply_deadline()); }
+
+// Delivers what is queued, and waits for the last replies until `latest`.
+void UdpTunnel::close_by(MonoTime latest) {
+  replies_until_ = std::min(replies_until_, latest);
+  if (std::exchange(closing_, true)) return write_queue();
   router_.delay(key_, began_);
   router_.detach(*this);
   timer_.start_after(open_ || dial_ || wait_ ? kUdpClosingTimeMax : Duration{});
@@ -307,6 +336,7 @@ void UdpTunnel::describe(model::LiveConnection& out) const {
 void UdpTunnel::on_finish(const EndReport& report) {
   router_.delay(key_, began_);
   router_.detach(*this);
+  if (open_ && !closing_) router_.on_interrupted(*this);
   if (unconfirmed_ != 0)
     meter_->dropped(report.reason == ReasonCode::Connected ? udp_drop_report(ReasonCode::Draining) : report,
                     unconfirmed_);

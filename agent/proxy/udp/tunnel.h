@@ -22,6 +22,11 @@ inline constexpr Duration kUdpBatchTime = milliseconds(1);
 // counted, not timed, so that a pause of this process is not taken for silence.
 inline constexpr std::size_t kUdpSilentRoundsMax = 3;
 
+struct UdpFlowId {
+  std::uint32_t number;  // in this process
+  std::uint64_t name;    // in any process of this host; not 0
+};
+
 struct UdpTarget {
   CallerName source{};
   std::string user{};     // see Connection::admit()
@@ -39,18 +44,25 @@ struct UdpTarget {
 
 class UdpTunnel final : public Connection, DialObserver, net::StreamObserver, UdpDelivery::Observer {
  public:
+  struct Numbers {
+    std::uint64_t serial;
+    std::uint64_t lineage;  // the serial of the first in an unbroken series of tunnels with the same key
+  };
   // The router outlives release().
-  UdpTunnel(ConnectionTable& table, UdpRouter& router, UdpTarget target, std::uint64_t serial,
+  UdpTunnel(ConnectionTable& table, UdpRouter& router, UdpTarget target, Numbers numbers,
             MonoTime not_before);
   ~UdpTunnel() override;
 
   void start() override;
   // Queues or drops the datagram. flush() must follow.
-  void send(std::uint32_t flow, ByteView payload);
+  void send(UdpFlowId flow, ByteView payload);
+  // Lets the flow receive through this tunnel before it sends. False: the queue is full. Likewise.
+  bool name(UdpFlowId flow);
   void flush();
 
   [[nodiscard]] const std::string& key() const { return key_; }
-  [[nodiscard]] std::uint64_t serial() const { return serial_; }
+  [[nodiscard]] std::uint64_t serial() const { return numbers_.serial; }
+  [[nodiscard]] std::uint64_t lineage() const { return numbers_.lineage; }
   [[nodiscard]] bool is_open() const { return open_; }
 
  private:
@@ -59,6 +71,7 @@ class UdpTunnel final : public Connection, DialObserver, net::StreamObserver, Ud
   void on_finish(const EndReport& report) override;
   void release() override;
 
+  void close_by(MonoTime latest);
   void write_queue();
   void on_timer();
   void dial();
@@ -91,7 +104,7 @@ class UdpTunnel final : public Connection, DialObserver, net::StreamObserver, Ud
   UdpRouter& router_;
   UdpTarget target_;
   const std::string key_;
-  const std::uint64_t serial_;
+  const Numbers numbers_;
   std::shared_ptr<UdpMeter> meter_;
   Status admitted_;
   std::unique_ptr<ServiceWait> wait_;
@@ -109,6 +122,9 @@ class UdpTunnel final : public Connection, DialObserver, net::StreamObserver, Ud
   MonoTime began_;  // the dial
   MonoTime refused_at_{};
   MonoTime written_at_{};
+  MonoTime sent_at_{};               // the last datagram
+  MonoTime replies_until_ = kNever;  // once it is closing
+  std::uint64_t named_ = 0;          // by the last Name frame
   bool has_replies_ = false;
   bool open_ = false;
   bool paused_ = false;

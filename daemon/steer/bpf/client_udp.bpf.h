@@ -8,7 +8,8 @@
 #include "daemon/steer/bpf/client.bpf.h"
 
 #define FLOW_OPEN (~0ull)
-#define FLOW_LINGER_NS 120000000000ull  // a late reply must not go to the client's host unencrypted
+// A late reply must not go to the client's host unencrypted. Each one renews this time.
+#define FLOW_LINGER_NS 120000000000ull
 
 struct flow {
   __u32 client[4];  // as shown; IPv4 as ::ffff:a.b.c.d
@@ -76,7 +77,15 @@ static __always_inline int open_flow(struct bpf_sock_addr* call, struct peer ser
   }
   if ((flow[0] | flow[1]) == 0) return 1;  // not the agent's socket
   const struct flow* before = lookup(&flows, &port);
-  if (before && before->until == FLOW_OPEN && is_flow4(before) != v4) return 0;
+  if (before) {
+    if (before->until == FLOW_OPEN && is_flow4(before) != v4) return 0;
+    // A socket that connects again resumes its flow, to which the application may be sending.
+    if (call->sk->state == BPF_TCP_ESTABLISHED) {
+      flow[7] = before->heard_in;
+      flow[8] = before->heard_at;
+      flow[9] = before->heard_by;
+    }
+  }
   if (!bpf_sk_storage_get(&flow_ports, call->sk, (void*)&port, BPF_SK_STORAGE_GET_F_CREATE)) return 0;
   return bpf_map_update_elem(&flows, (const void*)&port, (const void*)flow, BPF_ANY) == 0;
 }
@@ -100,6 +109,13 @@ static __always_inline int is_heard_by(const struct flow* flow, struct bpf_sock_
 // Whether the application is sending to `to` because of what it received from this flow.
 static __always_inline int is_reply(const struct flow* flow, struct bpf_sock_addr* call, struct peer to) {
   return is_same_peer(peer6(flow->client), to) && is_heard_by(flow, call) && bpf_ktime_get_ns() < flow->until;
+}
+
+// The same, for a datagram that the caller then redirects.
+static __always_inline int take_reply(struct flow* flow, struct bpf_sock_addr* call, struct peer to) {
+  if (!is_reply(flow, call, to)) return 0;
+  if (flow->until != FLOW_OPEN) flow->until = bpf_ktime_get_ns() + FLOW_LINGER_NS;
+  return 1;
 }
 
 // Other namespaces can forge the placeholder, so they count only until one has received, as a container does.
@@ -157,8 +173,8 @@ SEC("cgroup/sendmsg4")
 int send4(struct bpf_sock_addr* call) {
   const __u32 source = call->msg_src_ip4;
   if (is_placeholder4(source)) return source == call->sk->src_ip4;
-  const struct flow* flow = lookup32(&flows, call->user_port);
-  if (!flow || !is_flow4(flow) || !is_reply(flow, call, peer4(call->user_ip4))) return 1;
+  struct flow* flow = lookup32(&flows, call->user_port);
+  if (!flow || !is_flow4(flow) || !take_reply(flow, call, peer4(call->user_ip4))) return 1;
   call->user_ip4 = bpf_htonl(PLACEHOLDERS | 1);
   if (source == 0 && flow->heard_in == flow->network) call->msg_src_ip4 = flow->server[3];
   return 1;
@@ -171,8 +187,8 @@ int send6(struct bpf_sock_addr* context) {
   const __u32 third = call->msg_src_ip6[2], last = call->msg_src_ip6[3];
   if (is_placeholder6(first, second, third, last))
     return is_same_peer(peer6(call->msg_src_ip6), peer6(context->sk->src_ip6));
-  const struct flow* flow = lookup32(&flows, call->user_port);
-  if (!flow || is_flow4(flow) || !is_reply(flow, context, peer6(call->user_ip6))) return 1;
+  struct flow* flow = lookup32(&flows, call->user_port);
+  if (!flow || is_flow4(flow) || !take_reply(flow, context, peer6(call->user_ip6))) return 1;
   to_placeholder6(call, 0);
   if ((first | second | third | last) != 0 || flow->heard_in != flow->network) return 1;
   call->msg_src_ip6[0] = flow->server[0];
@@ -187,8 +203,8 @@ SEC("cgroup/connect4")
 int connect_udp4(struct bpf_sock_addr* call) {
   if (call->protocol != IPPROTO_UDP) return 1;
   if (is_placeholder4(call->sk->src_ip4)) return open_flow(call, peer4(call->user_ip4), 1);
-  const struct flow* flow = lookup32(&flows, call->user_port);
-  if (flow && is_flow4(flow) && is_reply(flow, call, peer4(call->user_ip4)))
+  struct flow* flow = lookup32(&flows, call->user_port);
+  if (flow && is_flow4(flow) && take_reply(flow, call, peer4(call->user_ip4)))
     call->user_ip4 = bpf_htonl(PLACEHOLDERS | 1);
   return 1;
 }
@@ -198,8 +214,8 @@ int connect_udp6(struct bpf_sock_addr* call) {
   if (call->protocol != IPPROTO_UDP) return 1;
   const volatile __u32* own = call->sk->src_ip6;
   if (is_placeholder6(own[0], own[1], own[2], own[3])) return open_flow(call, peer6(call->user_ip6), 0);
-  const struct flow* flow = lookup32(&flows, call->user_port);
-  if (!flow || !is_reply(flow, call, peer6(call->user_ip6))) return 1;
+  struct flow* flow = lookup32(&flows, call->user_port);
+  if (!flow || !take_reply(flow, call, peer6(call->user_ip6))) return 1;
   if (is_flow4(flow))
     to_placeholder6(call, 1);
   else

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "agent/proxy/udp/ports.h"
 #include "agent/proxy/usage/api_meter.h"
 #include "agent/proxy/worker.h"
 #include "net/tls/handshake.h"
@@ -59,7 +60,13 @@ struct Agents::Host {
   Host(net::Loop& loop, net::HandshakePool& pool, proxy::ProxyMetrics& metrics,
        const proxy::WorkerOptions& options)
       : budgets(options.limits, 1, options.seed),
-        worker(loop, options, {.primary = true, .reserved_paths = {}}, pool, proof, budgets, metrics) {}
+        worker(loop, options, {.primary = true, .reserved_paths = {}}, pool, proof, with_udp_ports(budgets),
+               metrics) {}
+
+  static proxy::SharedBudgets& with_udp_ports(proxy::SharedBudgets& shared) {
+    shared.udp_ports = std::make_shared<proxy::UdpPorts>(proxy::UdpPorts::Options{});
+    return shared;
+  }
 
   ClientProof proof;
   proxy::SharedBudgets budgets;

@@ -50,6 +50,19 @@ TEST_CASE("a parcel gives back each descriptor in its place, also when they need
   }
 }
 
+TEST_CASE("UDP flows travel apart from the listeners") {
+  Parcel parcel;
+  parcel.sockets.push_back(file_with("listener"));
+  parcel.udp.emplace().flows.emplace_back().socket = 7;
+  for (int n = 0; n < 300; ++n) parcel.udp->sockets.push_back(file_with(std::to_string(n)));
+  const auto opened = unpack(pack(std::move(parcel)).value());
+  REQUIRE((opened.ok() && opened->udp));
+  EXPECT_EQ(opened->sockets.size(), 1u);
+  EXPECT_EQ(opened->udp->flows.at(0).socket, 7u);
+  REQUIRE_EQ(opened->udp->sockets.size(), 300u);
+  EXPECT_EQ(text_of(opened->udp->sockets.back()), "299");
+}
+
 TEST_CASE("what is no parcel is refused") {
   int ends[2] = {-1, -1};
   REQUIRE_EQ(::socketpair(AF_UNIX, SOCK_STREAM, 0, ends), 0);

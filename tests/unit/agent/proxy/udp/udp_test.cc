@@ -3,6 +3,7 @@
 #include <set>
 
 #include "agent/proxy/balancing/instance_route.h"
+#include "agent/proxy/listeners/handed_connection.h"
 #include "agent/proxy/udp/router.h"
 #include "net/socket/sockets.h"
 #include "net/socket/udp.h"
@@ -50,7 +51,7 @@ struct Application {
 
 // web runs on host a. Each host has an instance of logs, but a knows only those given to offer().
 struct UdpHosts {
-  explicit UdpHosts(const ProxyLimits& limits = {})
+  explicit UdpHosts(const ProxyLimits& limits = {.udp_reply_wait = milliseconds(100)})
       : a(loop, pool, authority, 41, limits, &senders),
         b(loop, pool, authority, 42, limits),
         c(loop, pool, authority, 43, limits) {
@@ -312,6 +313,109 @@ TEST_CASE("udp: a source agent that drains delivers what it has taken") {
   EXPECT(hosts.senders.receiver == nullptr);
   EXPECT(hosts.on_b.received == std::vector<Bytes>{"query"});
   EXPECT(hosts.a.conserved());
+}
+
+// The proxy that replaces another. Its snapshot follows with publish().
+struct Successor {
+  Successor(UdpHosts& hosts, Host& before)
+      : host(hosts.loop, hosts.pool, hosts.authority, 44, {}, &senders), before_(before) {
+    host.next = before.next;
+    host.ids = before.ids;
+    host.proxy->await_udp();
+    host.publish();
+  }
+  void take_over() {
+    before_.proxy->retire(host.loop.ref(), [](const auto&) {}, [this] { is_alone = true; });
+    bool passed = false;
+    before_.proxy->take_udp(host.loop.ref(), [&](HandedUdp udp) {
+      host.proxy->adopt_udp(std::move(udp));
+      passed = true;
+    });
+    REQUIRE(net::wait_for(host.loop, [&] { return passed; }));
+  }
+
+  Senders senders;
+  Host host;
+  bool is_alone = false;
+
+ private:
+  Host& before_;
+};
+
+TEST_CASE("udp: a flow keeps its port and its instance when an agent is replaced") {
+  UdpHosts hosts;
+  Host* replaced = &hosts.a;
+  Application* application = &hosts.on_b;
+  SUBCASE("the source") {}
+  SUBCASE("the destination") { replaced = &hosts.b; }
+  SUBCASE("the agent of both") {
+    application = &hosts.on_a;
+    hosts.offer({hosts.a.endpoint("logs-1")});
+  }
+  for (std::uint64_t socket = 0; socket < 20; ++socket) hosts.senders.send(socket, "subscribe");
+  REQUIRE(hosts.until([&] { return application->clients.size() == 20; }));
+  const std::set<net::Address> subscribers = application->clients;
+  MeshEndpoint instance = (application == &hosts.on_a ? hosts.a : hosts.b).endpoint("logs-1");
+  hosts.offer({instance, hosts.c.endpoint("logs-1")});
+
+  Successor next(hosts, *replaced);
+  if (replaced == &hosts.b) {
+    instance.mesh = next.host.proxy->inbound_address().address();
+    hosts.offer({instance, hosts.c.endpoint("logs-1")});
+  }
+  next.take_over();
+  REQUIRE(hosts.until([&] { return next.is_alone; }));
+  Senders& senders = replaced == &hosts.a ? next.senders : hosts.senders;
+  for (const net::Address& subscriber : subscribers) application->socket->send(subscriber, "push");
+  REQUIRE(hosts.until([&] { return senders.replies.size() == 20; }));
+  for (std::uint64_t socket = 0; socket < 20; ++socket) senders.send(socket, "again");
+  REQUIRE(hosts.until([&] { return application->received.size() == 40; }));
+  EXPECT(application->clients == subscribers);
+  EXPECT_EQ(hosts.dropped(), 0);
+}
+
+TEST_CASE("udp: a slow reply arrives although an agent stops") {
+  UdpHosts hosts({.udp_reply_wait = hours(1)});
+  hosts.senders.send(1, "query");
+  REQUIRE(hosts.until([&] { return !hosts.on_b.clients.empty(); }));
+  Host* stopping = &hosts.a;
+  SUBCASE("the source") {}
+  SUBCASE("the destination") { stopping = &hosts.b; }
+  stopping->proxy->drain(hosts.loop.now() + hours(1), hosts.loop.ref(), [] {});
+  const MonoTime later = hosts.loop.now() + milliseconds(300);
+  REQUIRE(hosts.until([&] { return hosts.loop.now() >= later; }));
+  hosts.on_b.socket->send(*hosts.on_b.clients.begin(), "reply");
+  REQUIRE(hosts.until([&] { return hosts.senders.replies[1] == std::vector<Bytes>{"reply"}; }));
+}
+
+TEST_CASE("udp: what an application sends to a denied caller is counted, and its port stays") {
+  UdpHosts hosts;
+  hosts.senders.send(1, "subscribe");
+  REQUIRE(hosts.until([&] { return !hosts.on_b.clients.empty(); }));
+  hosts.b.rules({}, IntentionAction::Deny);
+  hosts.b.publish();
+  hosts.on_b.socket->send(*hosts.on_b.clients.begin(), "secret");
+  REQUIRE(hosts.until([&] {
+    return hosts.b.metric("meshd_proxy_udp_dropped_total", {"source=\"web\"", "RESET_BY_SOURCE"}) == 1;
+  }));
+  hosts.b.allow_all();
+  hosts.b.publish();
+  hosts.senders.send(1, "again");
+  REQUIRE(hosts.until([&] { return hosts.on_b.received.size() == 2; }));
+  EXPECT_EQ(hosts.on_b.clients.size(), 1);
+  EXPECT(hosts.senders.replies.empty());
+}
+
+TEST_CASE("udp: another caller cannot resume a flow by its name") {
+  UdpHosts hosts;
+  hosts.senders.send(1, "web");
+  REQUIRE(hosts.until([&] { return hosts.on_b.received.size() == 1; }));
+  hosts.a.next.processes = std::make_shared<const ProcessRules>(std::vector<ProcessRule>{{"other", 1000}});
+  hosts.a.ids.services["other"] = hosts.authority.service("other", hosts.a.node_id);
+  hosts.a.publish();
+  hosts.senders.send(1, "other");
+  REQUIRE(hosts.until([&] { return hosts.on_b.received.size() == 2; }));
+  EXPECT_EQ(hosts.on_b.clients.size(), 2);
 }
 
 TEST_CASE("udp: the pacer waits for a slow application, but not forever") {

@@ -1,0 +1,251 @@
+#include "agent/proxy/udp/ports.h"
+
+#include <fcntl.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "agent/proxy/udp/flow_table.h"
+#include "net/socket/flow_socket.h"
+#include "net/socket/sockets.h"
+
+namespace mesh::proxy {
+
+// The table's lock guards all but `record` and `overflowed`. A socket never changes once it is set.
+struct UdpPorts::Port {
+  UdpPortRecord record;
+  UniqueFd socket;  // none while another process holds the port
+  std::atomic<std::uint32_t> overflowed = 0;
+  std::size_t leases = 0;
+  MonoTime used_at{};
+  MonoTime parked_at = kNever;
+  std::list<PortPtr>::iterator position{};  // while it is parked
+  bool is_handed_over = false;
+
+  bool reopen() {
+    if (socket) return true;
+    if (auto opened = net::reopen_datagram_socket(record.local, record.target); opened.ok())
+      socket = std::move(*opened);
+    return static_cast<bool>(socket);
+  }
+};
+
+namespace {
+
+constexpr Duration kUdpSweepGapMin = milliseconds(500);  // each worker has a timer
+
+UniqueFd copy_udp_socket(const UniqueFd& socket) { return UniqueFd(fcntl(socket.get(), F_DUPFD_CLOEXEC, 0)); }
+
+}  // namespace
+
+int UdpPorts::Lease::socket() const { return copy_ ? copy_.get() : port_->socket.get(); }
+const UdpPortRecord& UdpPorts::Lease::record() const { return port_->record; }
+std::atomic<std::uint32_t>& UdpPorts::Lease::overflowed() const { return port_->overflowed; }
+
+std::shared_ptr<UdpPorts> UdpPorts::create(std::string file, std::size_t connections_max,
+                                           Duration reply_wait) {
+  return std::make_shared<UdpPorts>(Options{.file = std::move(file),
+                                            .sockets_max = std::min(kUdpSocketsMax, connections_max / 4),
+                                            .spare_max = std::min(kUdpSpareSocketsMax, connections_max / 16),
+                                            .reply_wait = reply_wait});
+}
+
+// ---- flows ----
+
+Result<UdpPorts::Lease> UdpPorts::open(UdpPortRecord record,
+                                       const std::optional<net::ShownAddresses>& shown) {
+  const auto is_reserved = [this](std::uint16_t number) {
+    return table_.read([number](const Table& table) { return table.by_number.contains(number); });
+  };
+  MESH_TRY(socket, net::connect_datagram_socket(record.target, shown, is_reserved));
+  record.local = net::local_endpoint(socket.get()).address();
+  Lease lease;
+  table_.change([this, &lease, &record, fresh = std::move(socket)](Table& table) mutable {
+    if (table.by_number.size() >= options_.sockets_max + options_.spare_max) table.close_stalest();
+    lease.port_ = table.add(std::move(record), std::move(fresh));
+    if (lease.port_ == nullptr) return;
+    lease.port_->leases = 1;
+    table.file.write(lease.port_->record);
+  });
+  if (lease.port_ == nullptr) return error(Code::Conflict, "another UDP flow took the same port");
+  return lease;
+}
+
+std::optional<UdpPorts::Lease> UdpPorts::resume(const UdpFlowKey& key) {
+  return table_.change([&key](Table& table) -> std::optional<Lease> {
+    const auto found = table.by_key.find(key);
+    if (found == table.by_key.end() || !found->second->reopen()) return std::nullopt;
+    Lease lease;
+    lease.port_ = found->second;
+    if (lease.port_->leases++ != 0) lease.copy_ = copy_udp_socket(lease.port_->socket);
+    table.unpark(*lease.port_);
+    return lease;
+  });
+}
+
+void UdpPorts::park(const Lease& lease, Parking parking, MonoTime now) {
+  table_.change([&](Table& table) {
+    Port& port = *lease.port_;
+    port.used_at = std::max(port.used_at, parking.used_at);
+    if (--port.leases != 0) return;
+    if (port.is_handed_over || now - port.used_at >= kUdpIdleTimeout) return table.remove(lease.port_);
+    table.park(lease.port_, now);
+    if (parking.is_evicted && table.parked_count > options_.spare_max) table.close_stalest();
+  });
+}
+
+// ---- parked ports ----
+
+// The sockets are read without the lock. A flow that resumes meanwhile may lose a reply, which is counted.
+std::vector<UdpPorts::Discarded> UdpPorts::sweep(MonoTime now) {
+  const std::vector<PortPtr> due = take_due(now);
+  std::vector<int> sockets;
+  sockets.reserve(due.size());
+  for (const PortPtr& port : due) sockets.push_back(port->socket.get());
+  std::vector<std::uint64_t> counts(due.size());
+  for (const std::size_t n : net::readable_sockets(sockets))
+    counts[n] = net::discard_datagrams(sockets[n], due[n]->overflowed);
+
+  std::vector<Discarded> discarded;
+  table_.change([&](Table& table) {
+    for (std::size_t n = 0; n < due.size(); ++n) {
+      Port& port = *due[n];
+      if (counts[n] != 0) discarded.push_back({port.record.source, port.record.service, counts[n]});
+      if (port.parked_at == kNever) continue;
+      if (counts[n] != 0) {
+        port.used_at = now;
+        std::list<PortPtr>& list = table.parked.at(port.record.source);
+        list.splice(list.end(), list, port.position);
+      }
+      if (now - port.used_at >= kUdpIdleTimeout) table.remove(due[n]);
+    }
+  });
+  return discarded;
+}
+
+// The parked sockets whose replies no longer wait for their flow.
+std::vector<UdpPorts::PortPtr> UdpPorts::take_due(MonoTime now) {
+  return table_.change([this, now](Table& table) {
+    std::vector<PortPtr> due;
+    if (now < table.next_sweep) return due;
+    table.next_sweep = now + kUdpSweepGapMin;
+    std::vector<PortPtr> unavailable;
+    for (const auto& [source, ports] : table.parked) {
+      for (const PortPtr& port : ports) {
+        if (!port->reopen())
+          unavailable.push_back(port);
+        else if (now - port->parked_at >= options_.reply_wait)
+          due.push_back(port);
+      }
+    }
+    for (const PortPtr& port : unavailable)
+      if (now - port->used_at >= kUdpIdleTimeout) table.remove(port);
+    return due;
+  });
+}
+
+bool UdpPorts::has_parked() const {
+  return table_.read([](const Table& table) { return table.parked_count != 0; });
+}
+
+// ---- from process to process ----
+
+// A socket that cannot be copied reaches the next process through the file.
+std::vector<UniqueFd> UdpPorts::hand_over() {
+  return table_.change([](Table& table) {
+    std::vector<UniqueFd> sockets;
+    for (auto at = table.by_number.begin(); at != table.by_number.end();) {
+      const PortPtr port = (at++)->second;
+      if (std::exchange(port->is_handed_over, true)) continue;
+      if (UniqueFd copy = copy_udp_socket(port->socket)) sockets.push_back(std::move(copy));
+      if (port->leases == 0) table.remove(port);
+    }
+    return sockets;
+  });
+}
+
+void UdpPorts::restore(std::vector<UniqueFd> sockets, MonoTime now) {
+  table_.change([&sockets, now](Table& table) {
+    const auto add_parked = [&table, now](UdpPortRecord record) {
+      const PortPtr port = table.add(std::move(record), {});
+      if (port == nullptr) return;
+      port->used_at = now;
+      table.park(port, now);
+    };
+    for (UdpPortRecord& record : table.file.read()) add_parked(std::move(record));
+    for (UniqueFd& socket : sockets) {
+      const net::Endpoint local = net::local_endpoint(socket.get());
+      const net::Endpoint target = net::remote_endpoint(socket.get());
+      if (local.is_unix() || target.is_unix()) continue;
+      add_parked({local.address(), target.address()});  // unless it has a record
+      Port& port = *table.by_number.at(local.address().port);
+      if (port.socket || port.record.local != local.address() || port.record.target != target.address())
+        continue;
+      port.socket = std::move(socket);
+      (void)net::new_overflows(port.socket.get(), port.overflowed);  // the other process has counted them
+    }
+    for (const auto& [number, port] : table.by_number) (void)port->reopen();
+  });
+}
+
+void UdpPorts::reserve(const std::vector<UdpPortRecord>& records, MonoTime now) {
+  table_.change([&records, now](Table& table) {
+    for (const UdpPortRecord& record : records) {
+      const PortPtr port = table.add(record, {});
+      if (port == nullptr) continue;
+      table.file.write(record);
+      port->used_at = now;
+      table.park(port, now);
+    }
+  });
+}
+
+// ---- the table ----
+
+// Null if the port is taken.
+UdpPorts::PortPtr UdpPorts::Table::add(UdpPortRecord record, UniqueFd socket) {
+  PortPtr& port = by_number[record.local.port];
+  if (port != nullptr) return nullptr;
+  port = std::make_shared<Port>();
+  port->record = std::move(record);
+  port->socket = std::move(socket);
+  if (port->record.key.name == 0) return port;
+  // A new socket replaces a port that its flow could not resume. A restored one does not.
+  PortPtr& named = by_key[port->record.key];
+  if (named == nullptr || port->socket) named = port;
+  return port;
+}
+
+void UdpPorts::Table::park(const PortPtr& port, MonoTime now) {
+  std::list<PortPtr>& list = parked[port->record.source];
+  port->position = list.insert(list.end(), port);
+  port->parked_at = now;
+  ++parked_count;
+}
+
+void UdpPorts::Table::unpark(Port& port) {
+  if (std::exchange(port.parked_at, kNever) == kNever) return;
+  const auto list = parked.find(port.record.source);
+  list->second.erase(port.position);
+  if (list->second.empty()) parked.erase(list);
+  --parked_count;
+}
+
+// REQUIRES a reference that is not the table's own.
+void UdpPorts::Table::remove(const PortPtr& port) {
+  unpark(*port);
+  if (!port->is_handed_over) file.erase(port->record.local.port);
+  if (const auto named = by_key.find(port->record.key); named != by_key.end() && named->second == port)
+    by_key.erase(named);
+  by_number.erase(port->record.local.port);
+}
+
+// It belongs to the source that has the most, so that one caller cannot free another's ports.
+void UdpPorts::Table::close_stalest() {
+  if (parked.empty()) return;
+  const auto size_of = [](const auto& entry) { return entry.second.size(); };
+  const PortPtr stalest = std::ranges::max_element(parked, {}, size_of)->second.front();
+  remove(stalest);
+}
+
+}  // namespace mesh::proxy
