@@ -7,6 +7,7 @@
 #include "agent/doctor/chains.h"
 #include "agent/doctor/clocks.h"
 #include "agent/doctor/cluster.h"
+#include "agent/doctor/conntrack.h"
 #include "agent/doctor/findings.h"
 #include "agent/doctor/gateway_certificates.h"
 #include "agent/doctor/listeners.h"
@@ -87,6 +88,7 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
   input.facts.services = merge_fallback_addresses(input.facts.services);
   doctor::append(out, agent::findings_of(input.facts));
   if (input.files) doctor::append(out, check_files(*input.files));
+  if (input.files) doctor::append(out, doctor::conntrack_findings());
   if (input.snapshot != nullptr) {
     const model::Config* config = input.files ? &input.files->running : nullptr;  // none in `meshd dev`
     doctor::append(out, check_upstream_sockets(config, *input.snapshot));

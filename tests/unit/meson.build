@@ -237,7 +237,7 @@ unit_agent = executable('unit_agent',
 test('unit_agent', unit_agent, timeout: 120)
 
 unit_doctor = executable('unit_doctor', 'agent/doctor/findings_test.cc', 'agent/doctor/traffic_test.cc',
-  'agent/doctor/peering_test.cc', 'agent/doctor/gateway_certificates_test.cc',
+  'agent/doctor/conntrack_test.cc', 'agent/doctor/peering_test.cc', 'agent/doctor/gateway_certificates_test.cc',
   include_directories: root, implicit_include_directories: false, cpp_pch: pch, dependencies: [agent, unit_test_dep])
 test('unit_doctor', unit_doctor)
 

@@ -3,7 +3,7 @@
 import shutil
 from pathlib import Path
 
-from faults.lab import WEB, case, printed
+from faults.lab import PATIENCE, WEB, case, printed
 from harness import expect
 
 
@@ -91,6 +91,21 @@ def udp_cannot_be_carried(lab):
     """These hosts hide the control groups. senders_test.py covers a host that has them."""
     lab.b.host.run(["bash", "-c", "echo message >/dev/udp/127.128.1.1/514"])
     lab.run_fix(lab.b, lab.doctor(lab.b, "udp", "refused .datagrams: 1.: cgroup v2"), "systemctl")
+
+
+@case("steering")
+def conntrack_table_nearly_full(lab):
+    """The real limit applies to the whole machine, so the daemon sees files in its place."""
+    folder = Path(lab.b.host.path("netfilter"))
+    folder.mkdir()
+    (folder / "nf_conntrack_count").write_text("60000\n")
+    (folder / "nf_conntrack_max").write_text("65536\n")
+    lab.b.daemon.stop(lab.b.daemon.stop_signal, PATIENCE)
+    lab.b.start_daemon("agent", ["unshare", "--mount", "sh", "-c",
+                                 'mount --bind "$0" /proc/sys/net/netfilter && exec "$@"', str(folder)])
+    fix = lab.doctor(lab.b, "conntrack", "60000 of 65536 entries")
+    limit, = printed(r"'sysctl -w net.netfilter.nf_conntrack_max=(\d+)'", fix)
+    (folder / "nf_conntrack_max").write_text(limit)
 
 
 @case("steering")
