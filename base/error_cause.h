@@ -32,6 +32,7 @@ namespace mesh {
   E(NoInstances, "no-instances")                         \
   E(NoSourceCertificate, "no-source-certificate")        \
   E(MissingEntry, "missing-entry")                       \
+  E(NoAtomicWrite, "no-atomic-write")                    \
   E(JsonSyntax, "json-syntax")                           \
   E(UnknownField, "unknown-field")                       \
   E(DuplicateKey, "duplicate-key")                       \

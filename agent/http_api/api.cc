@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "agent/http_api/mesh/fresh_view.h"
 #include "agent/http_api/mesh/relay.h"
 #include "agent/http_api/read_headers.h"
 #include "agent/http_api/reading.h"
@@ -226,7 +227,7 @@ void HttpApi::route(Request&& request) {
     auto call = std::make_unique<Call>(parts_, std::move(request.http), std::move(request.target), std::move(request.caller), view_, std::move(request.exchange));
     if (targets_other_node(route, *call)) return relay_to_node(route, std::move(call));
     const auto need = route.need_for(call->rights(), view_->local.node().name);
-    if (!need || call->permits(*need)) (*handler)(std::move(call));
+    if (!need || call->permits(*need)) run_act_handler(*handler, std::move(call));
   } else if (route.blocking()) {
     read_shared({&route, std::move(request.target), std::move(request.caller.client), std::move(request.exchange)},
                 &request.caller);

@@ -96,6 +96,7 @@
   READ(Policy, OperatorRead, Get, "/v1/connect/ca/configuration", connect_ca_configuration, "")                        \
   ACT(AclWrite, Put, "/v1/connect/ca/configuration", connect_ca_configuration_put, "dc")                               \
   ACT(Named, Post, "/v1/agent/connect/authorize", connect_authorize, "")                                               \
+  ACT(Named, Put, "/v1/mesh/intentions", intention_batch, "destination cas dc")                                        \
   READ(Policy, Rows, Get, "/v1/mesh/intentions/default", intention_default, "")                                        \
   ACT(Named, Put, "/v1/mesh/intentions/default", intention_default_put, "")                                            \
   READ(Policy, Rows, Get, "/v1/mesh/grants", grants_list, "")                                                          \

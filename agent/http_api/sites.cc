@@ -29,7 +29,7 @@ constexpr std::pair<std::string_view, Reach> kReachByPrefix[] = {
     {"/v1/connect/intentions", Reach::Sibling},
     {"/v1/event/fire/", Reach::Sibling},
     {"/v1/kv/", Reach::Sibling},
-    {"/v1/mesh/intentions/default", Reach::Sibling},
+    {"/v1/mesh/intentions", Reach::Sibling},
     {"/v1/query", Reach::Sibling},
     {"/v1/session/", Reach::Sibling},
     {"/v1/txn", Reach::Sibling},

@@ -7,6 +7,7 @@
 #include "base/text/time_text.h"
 #include "base/uuid.h"
 #include "cli/commands/commands.h"
+#include "cli/commands/policy.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "model/acl/acl.h"
@@ -32,10 +33,12 @@ std::string acl_path(AclKind kind, std::string_view word) {
 
 Result<AclObject> read_acl(Invocation& run, AclKind kind, std::string_view word) {
   MESH_TRY(json, run.get_json(acl_path(kind, word) + redact_query(kind)));
-  return from_json<AclObject>(json);
+  MESH_TRY(object, from_json<AclObject>(json));
+  object.modify_index = json.unsigned_at("ModifyIndex");
+  return object;
 }
 
-// One with an id is replaced. The answer.
+// One with an id is replaced, unless it has changed since read_acl(). The answer.
 Result<JsonValue> write_acl(Invocation& run, AclKind kind, const AclObject& object, std::string_view life = {}) {
   MESH_TRY_STATUS(reject_empty_flag(run, "life"));
   std::string body;
@@ -45,7 +48,11 @@ Result<JsonValue> write_acl(Invocation& run, AclKind kind, const AclObject& obje
   out.key("ExpirationTTL");
   out.string(life);
   out.end_object();
-  MESH_TRY(answer, run.call(net::HttpMethod::Put, fmt::format("/v1/acl/{}{}{}", enum_text(kind), object.id.empty() ? "" : "/", object.id) + redact_query(kind), std::move(body)));
+  const std::string path = fmt::format("/v1/acl/{}{}{}", enum_text(kind), object.id.empty() ? "" : "/", object.id) + redact_query(kind);
+  MESH_TRY(client, run.client());
+  MESH_TRY(answer, object.id.empty() ? client->call(net::HttpMethod::Put, path, body) : put_if_unchanged(*client, path, object.modify_index, body));
+  if (answer.body.starts_with("false"))
+    return error(Code::Conflict, "the {} {} was modified concurrently; review it and repeat the command", enum_text(kind), object.name.empty() ? object.id : object.name);
   return parse_json(answer.body);
 }
 

@@ -17,6 +17,7 @@
 #include "model/routing/route_chain.h"
 #include "model/plan/route_warnings.h"
 #include "cli/policy/intention_notes.h"
+#include "cli/policy/intention_writer.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 
@@ -67,6 +68,7 @@ class Applying {
     std::vector<model::EntryChange> changes;
     std::vector<model::Intention> intentions, rules, omitted;
     model::Catalog before;
+    EntryIndexes indexes;
   };
 
   // Validates the file against every datacenter before writing to any. An empty name is the local one.
@@ -111,10 +113,11 @@ class Applying {
     MESH_TRY(after, writer ? catalog_with(present.catalog, wanted, pruned, &*writer) : std::move(checked));
     MESH_TRY(changes, plan_changes(present.catalog, wanted, pruned, writer ? &*writer : nullptr));
     const bool no_rules = file.intentions.empty() && file.complete.empty() && prefix.empty();
+    MESH_TRY(indexes, is_preview() ? EntryIndexes() : entry_indexes(client_, file.complete));
     MESH_TRY(intentions, no_rules ? std::vector<model::Intention>() : present_intentions(client_));
     MESH_TRY_STATUS(check_plain_allows(file, intentions));
     MESH_TRY(rules, prepared_rules(file.intentions, intentions));
-    Plan planned{std::move(after), std::move(changes), intentions, to_write(std::move(rules), intentions), omitted_rules(file, intentions, prefix), present.catalog};
+    Plan planned{std::move(after), std::move(changes), intentions, to_write(std::move(rules), intentions), omitted_rules(file, intentions, prefix), present.catalog, std::move(indexes)};
     if (present.is_local) MESH_TRY_STATUS(collect_denials(file, planned));  // only a sibling knows what it permits
     return planned;
   }
@@ -194,43 +197,48 @@ class Applying {
 
   // Intentions before all that may open a way, but after the providers that they name.
   Status write(Plan planned) {
-    auto& [after, changes, intentions, rules, omitted, before] = planned;
+    auto& [after, changes, intentions, rules, omitted, before, indexes] = planned;
     std::fputs(inactive_rule_notes(rules).c_str(), stderr);
     warn_of_unknown_targets(route_targets_of(changes, after));
     print_warnings(model::route_warnings(after, changes));
     const auto others = std::stable_partition(changes.begin(), changes.end(), [](const model::EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider && !is_deletion(one); });
     MESH_TRY_STATUS(write_entries({changes.begin(), others}, after));
     const std::vector<model::Intention> all = laid_over(without_pairs(intentions, omitted), rules);
-    for (const model::Intention& one : rules) {
-      const model::PolicyChange change = change_of(one, intentions);
-      if (is_written(change)) MESH_TRY_STATUS(write_intention(client_, one));
-      tell(pair_name(one), change, effects(change, one, all));
-    }
+    IntentionWriter writer(client_, intentions, std::move(indexes));
     // A destination that loses all its rules keeps them until the routes are rewritten.
     std::set<std::string, model::NameLess> remaining;
     for (const model::Intention& one : rules) remaining.insert(one.destination);
     const auto last = std::stable_partition(omitted.begin(), omitted.end(), [&](const model::Intention& one) { return !run_.has("prune") || remaining.contains(one.destination); });
-    MESH_TRY_STATUS(delete_rules({omitted.begin(), last}, all));
+    MESH_TRY_STATUS(write_rules(writer, rules, {omitted.begin(), last}, intentions, all));
     const auto deletions = std::find_if(others, changes.end(), is_deletion);
     MESH_TRY_STATUS(write_entries({others, deletions}, after));
     // Allowed callers go before the entries that guard their requests, and restrictions after the routes.
     const auto restrictions = std::stable_partition(last, omitted.end(), only_allows);
-    MESH_TRY_STATUS(delete_rules({last, restrictions}, all));
+    MESH_TRY_STATUS(write_rules(writer, {}, {last, restrictions}, intentions, all));
     MESH_TRY_STATUS(write_entries({deletions, changes.end()}, after));
-    return delete_rules({restrictions, omitted.end()}, all);
+    return write_rules(writer, {}, {restrictions, omitted.end()}, intentions, all);
   }
 
   static bool only_allows(const model::Intention& one) { return one.action != model::IntentionAction::Deny && one.permissions.empty() && !one.jwt; }
 
-  Status delete_rules(std::span<const model::Intention> rules, const std::vector<model::Intention>& after) {
-    for (const model::Intention& one : rules) {
+  // After a failure, it still reports what was written.
+  Status write_rules(IntentionWriter& writer, std::span<const model::Intention> rules, std::span<const model::Intention> deleted,
+                     const std::vector<model::Intention>& before, const std::vector<model::Intention>& after) {
+    std::vector<model::PolicyChange> changes;
+    std::vector<model::Intention> changed;
+    for (const model::Intention& one : rules)
+      if (is_written(changes.emplace_back(change_of(one, before)))) changed.push_back(one);
+    Status written = is_preview() ? Status() : writer.write(changed, deleted);
+    for (std::size_t i = 0; i < rules.size(); ++i)
+      if (written.ok() || writer.is_done(rules[i])) tell(pair_name(rules[i]), changes[i], effects(changes[i], rules[i], after));
+    for (const model::Intention& one : deleted) {
+      if (!written.ok() && !writer.is_done(one)) continue;
       const model::PolicyChange change = deletion_of(one);
-      if (is_written(change)) MESH_TRY_STATUS(delete_stored_intention(client_, one));
       tell(pair_name(one), change, effects(change, one, after));
       if (!only_allows(one))
         print_warnings({pair_name(one) + " restricted this caller; without it, a wildcard or the default action decides"});
     }
-    return {};
+    return written;
   }
 
   void warn_of_unknown_targets(const std::set<std::string>& targets) {

@@ -7,6 +7,7 @@
 #include "cli/commands/policy.h"
 #include "model/plan/intention_file.h"
 #include "cli/policy/intention_notes.h"
+#include "cli/policy/intention_writer.h"
 #include "cli/hints.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -141,17 +142,20 @@ Status set(Invocation& run, std::string_view action) {
   if (run.has("jwt")) MESH_TRY_STATUS(add_tokens(rule, run));
   if (run.argument(0) == model::kAnyNode) rule.emplace_back("AllNodes", true);
   MESH_TRY_STATUS(check_peers_of_pair(run, *client));
-  MESH_TRY(all, run.has("replace") ? std::vector<model::Intention>() : present_intentions(*client));
-  const auto found = std::ranges::find_if(all, [&run](const model::Intention& one) {
-    return model::same_name(one.source, run.argument(0)) && model::same_name(one.destination, run.argument(1));
-  });
-  const model::Intention* present = found == all.end() ? nullptr : &*found;
-  rule.emplace_back("Description", run.flag("description", present == nullptr ? "" : present->description));
-  if (present != nullptr) rule.emplace_back("Meta", JsonMembers(present->meta.begin(), present->meta.end()));
-  const JsonValue json(std::move(rule));
-  MESH_TRY_STATUS(check_replaces(run, present, json));
-  std::string body = json_text(json);
-  MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/connect/intentions/exact?" + pair_query(run), std::move(body)));
+  const auto written_over = [&run, &rule](const model::Intention* present) -> Result<std::string> {
+    JsonMembers fields = rule;
+    fields.emplace_back("Description", run.flag("description", present == nullptr ? "" : present->description));
+    if (present != nullptr) fields.emplace_back("Meta", JsonMembers(present->meta.begin(), present->meta.end()));
+    const JsonValue json(std::move(fields));
+    MESH_TRY_STATUS(check_replaces(run, present, json));
+    return json_text(json);
+  };
+  if (run.has("replace")) {
+    MESH_TRY(body, written_over(nullptr));
+    MESH_TRY_STATUS(client->call(net::HttpMethod::Put, "/v1/connect/intentions/exact?" + pair_query(run), std::move(body)));
+  } else {
+    MESH_TRY_STATUS(edit_intention(*client, run.argument(0), run.argument(1), written_over));
+  }
   rule_name_warnings(*client, {run.argument(0), run.argument(1)}).print();
   run.show(JsonValue(true), fmt::format("{} -> {}: {}{}{}\n", run.argument(0), run.argument(1), action, run.has("jwt") ? " with a token" : "",
                                         requests ? " matching requests; the default action applies to the rest" : ""));

@@ -54,11 +54,17 @@ Result<PresentEntries> present_entries(Client& client) {
   return PresentEntries{entries, catalog_of(entries, name), model::same_name(name, local)};
 }
 
+Result<model::Intention> read_intention(const JsonValue& json) {
+  MESH_TRY(rule, read_response<model::Intention>(json));
+  rule.modify_index = json.unsigned_at("ModifyIndex");
+  return rule;
+}
+
 Result<std::vector<model::Intention>> present_intentions(Client& client) {
   MESH_TRY(answer, client.get_json("/v1/connect/intentions"));
   std::vector<model::Intention> out;
   for (const JsonValue& one : answer.items()) {
-    MESH_TRY(intention, read_response<model::Intention>(one));
+    MESH_TRY(intention, read_intention(one));
     out.push_back(std::move(intention));
   }
   return out;
@@ -96,6 +102,13 @@ Result<model::Catalog> present_sites(Client& client, const std::vector<model::In
   for (const model::Peering& peering : peerings)
     MESH_TRY_STATUS(sites.change({model::kTablePeerings, peering.name, encode(peering)}, 1));
   return sites;
+}
+
+Result<net::HttpResponse> put_if_unchanged(Client& client, const std::string& path, std::uint64_t index, const std::string& body) {
+  auto response = client.call(net::HttpMethod::Put, fmt::format("{}{}cas={}", path, path.find('?') == path.npos ? '?' : '&', index), body);
+  if (response.ok() || client.last_status() != 501) return response;
+  // Any other cause of that status also rejects the second request.
+  return client.call(net::HttpMethod::Put, path, body);
 }
 
 Status write_entry(Client& client, const model::ConfigEntry& entry) {

@@ -32,6 +32,8 @@ struct PresentEntries {
   bool is_local = true;    // false: of a sibling
 };
 [[nodiscard]] Result<PresentEntries> present_entries(Client& client);
+// With its ModifyIndex.
+[[nodiscard]] Result<model::Intention> read_intention(const JsonValue& json);
 [[nodiscard]] Result<std::vector<model::Intention>> present_intentions(Client& client);
 [[nodiscard]] Result<model::IntentionAction> present_default(Client& client);
 // With only the fields that policy depends on.
@@ -40,6 +42,8 @@ struct PresentEntries {
 [[nodiscard]] Result<model::Catalog> present_sites(Client& client, const std::vector<model::Intention>& rules,
                                                    const std::vector<model::Flow>& flows);
 
+// For an intention or ACL object. The body is `false` if its ModifyIndex differs. Servers that cannot compare it write regardless.
+[[nodiscard]] Result<net::HttpResponse> put_if_unchanged(Client& client, const std::string& path, std::uint64_t index, const std::string& body);
 // Conflict: the present one has another ModifyIndex.
 [[nodiscard]] Status write_entry(Client& client, const model::ConfigEntry& entry);
 [[nodiscard]] Status write_intention(Client& client, const model::Intention& one);

@@ -95,8 +95,12 @@ void print_preview_record(const EditedEntry& entry, const JsonValue& preview) {
     (void)std::fputs(record_notes_text(describe_record(*record, {entry.name})).c_str(), stderr);
 }
 
-// Returns the writes that the draft needs. Each is conditional on the index that the agent saw.
-Result<JsonList> preview_draft(Invocation& run, const EditedEntry& entry, const std::string& text) {
+struct DraftPlan {
+  JsonList changes;
+  JsonList requests;  // each is conditional on the index that the agent saw
+};
+
+Result<DraftPlan> preview_draft(Invocation& run, const EditedEntry& entry, const std::string& text) {
   JsonMembers request{{"Text", JsonValue(text)}};
   if (entry.kind == model::kServiceIntentions) request.emplace_back("Prune", JsonValue(entry.name));
   MESH_TRY(preview, run.call_json(net::HttpMethod::Post, "/v1/mesh/preview",
@@ -120,7 +124,9 @@ Result<JsonList> preview_draft(Invocation& run, const EditedEntry& entry, const 
       return Error{Code::Denied, printable(denied)};
     changes.push_back(change);
   }
-  return changes;
+  // Older agents and servers need one request for each change.
+  const JsonList& requests = preview.at("Requests").items();
+  return DraftPlan{changes, requests.empty() ? changes : requests};
 }
 
 // Prints now, because the confirmation follows. With --json, the preview goes to standard error.
@@ -155,15 +161,15 @@ Result<bool> save_draft(Invocation& run, const EditedEntry& entry, const std::st
                         const std::string& path) {
   if (text == entry.original) return false;
   MESH_TRY_STATUS(check_draft(entry, text, path));
-  MESH_TRY(changes, preview_draft(run, entry, text));
-  if (changes.empty()) return false;
-  print_edit_preview(run, changes);
+  MESH_TRY(plan, preview_draft(run, entry, text));
+  if (plan.changes.empty()) return false;
+  print_edit_preview(run, plan.changes);
   MESH_TRY_STATUS(confirm(run, "Save this change?"));
-  for (std::size_t saved = 0; saved < changes.size(); ++saved) {
-    const Status status = save_change(run, entry, changes[saved]);
+  for (std::size_t saved = 0; saved < plan.requests.size(); ++saved) {
+    const Status status = save_change(run, entry, plan.requests[saved]);
     if (status.ok()) continue;
     if (saved == 0) return status.error();
-    return error(status.error().code, "saved only {} of {} changes: {}", saved, changes.size(),
+    return error(status.error().code, "saved only {} of {} changes: {}", saved, plan.requests.size(),
                  status.error().message);
   }
   return true;

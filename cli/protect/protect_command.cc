@@ -177,17 +177,16 @@ class ProtectRun {
                      "the plan for {} has changed, so nothing was written; repeat the command",
                      shown[i].plan.service);
     for (const ProtectedService& service : services_)
-      for (const model::PlannedChange& change : service.plan.changes)
-        MESH_TRY_STATUS(
-            write(change).context("while writing '{}'; repeat the command to resume", change.summary));
+      if (service.plan.request)
+        MESH_TRY_STATUS(write(*service.plan.request)
+                            .context("while writing the intentions of {}; repeat the command to resume",
+                                     service.plan.service));
     return {};
   }
 
-  Status write(const model::PlannedChange& change) {
-    const auto method = change.method == "DELETE" ? net::HttpMethod::Delete : net::HttpMethod::Put;
-    MESH_TRY(response, client_.call(method, change.path, change.body));
-    if (response.body.starts_with("false"))
-      return error(Code::Conflict, "somebody else has changed the intention");
+  Status write(const model::PlannedRequest& request) {
+    MESH_TRY(response, client_.call(net::HttpMethod::Put, request.path, request.body));
+    if (response.body.starts_with("false")) return error(Code::Conflict, "somebody else has changed them");
     return {};
   }
 

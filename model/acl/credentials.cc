@@ -151,6 +151,9 @@ Status check_unmasked(const Command& command) {
   if (const auto* put = command.config_put()) return check_unmasked(ConfigEntry::table(), &put->entry);
   if (const auto* put = command.intention_upsert())
     return check_unmasked(Intention::table(), &put->intention);
+  if (const auto* batch = command.intention_batch())
+    for (const IntentionUpsertCommand& write : batch->writes)
+      MESH_TRY_STATUS(check_unmasked(Intention::table(), &write.intention));
   if (const auto* body = command.registration())
     for (const Check& check : body->checks) MESH_TRY_STATUS(of_check(check));
   if (const auto* body = command.txn())

@@ -85,6 +85,7 @@ class Permit {
     const Intention* present = catalog_.intention(body.id);
     return write_intentions(present != nullptr ? std::string_view(present->destination) : body.id.empty() ? std::string_view(body.destination) : kAnyService);
   }
+  Status operator()(const IntentionBatchCommand& body) { return write_intentions(body.destination); }
   Status operator()(const GrantPutCommand& body) { return write_intentions(body.grant.destination); }
   Status operator()(const GrantEndCommand& body) { return write_intentions(body.destination); }
   Status operator()(const IntentionDefaultCommand&) { return write_intentions(kAnyService); }

@@ -21,7 +21,7 @@ Status check_forwardable(const Command& command) {
   if (command.kv() || command.txn() || command.session_create() || command.session_end() ||
       command.registration() || command.deregistration() || command.config_put() || command.config_delete() ||
       command.intention_upsert() || command.intention_delete() || command.intention_default() ||
-      command.query_put() || command.query_delete())
+      command.intention_batch() || command.query_put() || command.query_delete())
     return {};
   return error(Code::Denied, "commands of kind '{}' are never forwarded", enum_text(command.kind));
 }

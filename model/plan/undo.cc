@@ -22,7 +22,7 @@ std::string undo_marker(std::uint64_t change) { return fmt::format(", undoing {}
 void clear_bookkeeping(Intention& rule) {
   rule.id.clear();  // a deleted intention returns with a new one
   rule.precedence = 0;
-  rule.position = 0;
+  rule.position = rule.entry_index = 0;
   rule.created_at = rule.updated_at = {};
   rule.updated_by.clear();
 }

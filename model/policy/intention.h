@@ -81,6 +81,7 @@ struct Permission {
   F(14, std::optional<bool>, all_nodes, "AllNodes", "true: node/* is a wildcard; see is_inactive", kOmitEmpty) \
   F(15, std::uint64_t, position, "Position", "orders the sources of service-intentions; 0: last", kHidden, kOptionalSince4) \
   F(16, std::optional<Protection>, protection, "Protection", "with the source *; a write that omits it retains the stored one", kOmitEmpty) \
+  F(17, std::uint64_t, entry_index, "EntryIndex", "see entry_index() in service_intentions.h", kHidden) \
   F(99, bool, imported, "Imported", "copied from Consul by a migration", kHidden) \
   MESH_ROW_FIELDS(F)
 struct Intention {

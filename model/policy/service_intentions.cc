@@ -83,12 +83,19 @@ void assign_positions(std::vector<Intention>& rules, const std::vector<const Int
   fill_position_gaps(rules);
 }
 
+std::uint64_t entry_index(const std::vector<const Intention*>& rules) {
+  std::uint64_t index = 0;
+  for (const Intention* rule : rules) index = std::max({index, rule->modify_index, rule->entry_index});
+  return index;
+}
+
 ServiceIntentions service_intentions_of(const std::vector<const Intention*>& rules) {
   ServiceIntentions out;
   out.kind = kServiceIntentions;
   out.name = rules.front()->destination;
   out.meta = rules.front()->meta;
   out.create_index = rules.front()->create_index;
+  out.modify_index = entry_index(rules);
   out.jwt = shared_jwt(rules);
   for (const Intention* rule : rules) {
     IntentionSource& source = out.sources.emplace_back();
@@ -104,7 +111,6 @@ ServiceIntentions service_intentions_of(const std::vector<const Intention*>& rul
     source.precedence = rule->precedence;
     source.type = "consul";
     out.create_index = std::min(out.create_index, rule->create_index);
-    out.modify_index = std::max(out.modify_index, rule->modify_index);
   }
   return out;
 }

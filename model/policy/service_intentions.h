@@ -55,6 +55,10 @@ struct ServiceIntentions {
 // `stored` has the current version of each rule, or null. A write with position 0 keeps the stored one.
 void assign_positions(std::vector<Intention>& rules, const std::vector<const Intention*>& stored);
 
+// The entry's ModifyIndex, or 0 if there are no rules. A deletion leaves no row to carry its index, so the
+// servers store that in `entry_index` of a remaining rule.
+[[nodiscard]] std::uint64_t entry_index(const std::vector<const Intention*>& rules);
+
 // All rules for callers of one destination. REQUIRES at least one.
 [[nodiscard]] ServiceIntentions service_intentions_of(const std::vector<const Intention*>& rules);
 

@@ -1,7 +1,8 @@
 // The responses of /v1/mesh/protect, /v1/mesh/protect/verify and /v1/mesh/protection. A plan changes nothing:
-// the client sends its changes to the intention routes, with its own token. Plain values; any thread.
+// the client sends its request, with its own token. Plain values; any thread.
 #pragma once
 
+#include "model/plan/intention_requests.h"
 #include "model/policy/protection.h"
 #include "model/telemetry/caller_record.h"
 
@@ -32,12 +33,7 @@ struct PlannedCaller {
   MESH_MESSAGE(PlannedCaller, MESH_PLANNED_CALLER_FIELDS)
 };
 
-// The response's body is `false` if the intention has changed since the plan.
-#define MESH_PLANNED_CHANGE_FIELDS(F)                                 \
-  F(1, std::string, summary, "Summary", "such as: allow web -> db")   \
-  F(2, std::string, method, "Method", "of the request that makes it") \
-  F(3, std::string, path, "Path", "")                                 \
-  F(4, std::string, body, "Body", "", kOmitEmpty)
+#define MESH_PLANNED_CHANGE_FIELDS(F) F(1, std::string, summary, "Summary", "such as: allow web -> db")
 struct PlannedChange {
   MESH_MESSAGE(PlannedChange, MESH_PLANNED_CHANGE_FIELDS)
 };
@@ -54,11 +50,12 @@ struct PlannedChange {
   F(9, ListOf<std::string>, gaps, "Gaps", "what the list of callers may lack")                        \
   F(10, ListOf<std::string>, blockers, "Blockers", "why the changes are withheld")                    \
   F(11, ListOf<std::string>, notes, "Notes", "")                                                      \
-  F(12, ListOf<PlannedChange>, changes, "Changes", "in write order")                                  \
+  F(12, ListOf<PlannedChange>, changes, "Changes", "")                                                \
   F(13, ListOf<std::string>, pending, "Pending",                                                      \
     "hosts that do not apply the stored stage yet, with the reason")                                  \
   F(14, std::string, denied, "Denied", "why the caller cannot make the changes", kOmitEmpty)          \
-  F(15, Duration, observed, "Observed", "the time since then; 0 while a host is pending")
+  F(15, Duration, observed, "Observed", "the time since then; 0 while a host is pending")             \
+  F(16, std::optional<PlannedRequest>, request, "Request", "makes all the changes", kOmitEmpty)
 struct ServicePlan {
   MESH_MESSAGE(ServicePlan, MESH_SERVICE_PLAN_FIELDS)
 };

@@ -108,6 +108,7 @@ std::uint32_t content_level(const Command& command) {
     return body->op == KvOp::Lock || body->op == KvOp::Unlock ? 2 : 1;
   }
   if ((command.config_put() && command.config_put()->force) || (command.config_delete() && command.config_delete()->force)) return kBrokenEntriesLevel;
+  if (command.query_put() && command.query_put()->cas) return kAtomicWritesLevel;
   if (has_sealed_secret(command)) return kTokenSecretsLevel;
   if (has_bound_join_token(command)) return kBoundJoinTokenLevel;
   if (const auto* body = command.registration()) return registration_level(*body);

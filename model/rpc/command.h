@@ -169,6 +169,19 @@ struct IntentionDeleteCommand {
   MESH_MESSAGE(IntentionDeleteCommand, MESH_INTENTION_DELETE_FIELDS)
 };
 
+// Changes the intentions of one destination, all or none (intention_batch.h). Rules are matched by source, and deletions follow the
+// writes. Every `cas` refers to the state before the command. As in Consul, a command that changes nothing succeeds regardless.
+#define MESH_INTENTION_BATCH_FIELDS(F)                                                                       \
+  F(1, std::string, destination, "Destination", "")                                                          \
+  F(2, ListOf<IntentionUpsertCommand>, writes, "Writes", "")                                                 \
+  F(3, ListOf<IntentionDeleteCommand>, deletions, "Deletions", "a missing rule is no error")                 \
+  F(4, bool, replace, "Replace", "delete all other rules, and list these in this order")                     \
+  F(5, std::optional<std::uint64_t>, cas, "CAS", "required entry_index()", kOmitEmpty)                       \
+  F(6, std::string, by, "By", "as above")
+struct IntentionBatchCommand {
+  MESH_MESSAGE(IntentionBatchCommand, MESH_INTENTION_BATCH_FIELDS)
+};
+
 // Sets the action for traffic that no intention matches. The ACL mode stays as it is.
 #define MESH_INTENTION_DEFAULT_FIELDS(F) \
   F(1, std::optional<IntentionAction>, action, "DefaultAction", "required: allow or deny")
@@ -455,7 +468,10 @@ struct AclSecretsCommand {
 };
 
 // With an id it replaces that one: NotFound. Conflict: the name is taken; Precondition: there is no such session; Overloaded.
-#define MESH_QUERY_PUT_FIELDS(F) F(1, PreparedQuery, query, "Query", "") MESH_COMMAND_SECRET_FIELDS(F)
+#define MESH_QUERY_PUT_FIELDS(F)          \
+  F(1, PreparedQuery, query, "Query", "") \
+  MESH_COMMAND_SECRET_FIELDS(F)           \
+  F(38, std::optional<std::uint64_t>, cas, "CAS", "required ModifyIndex", kOmitEmpty)
 struct QueryPutCommand {
   MESH_MESSAGE(QueryPutCommand, MESH_QUERY_PUT_FIELDS)
 };
@@ -577,7 +593,8 @@ struct CaConfigPutCommand {
   B(X, 110, CaConfigPut, "ca-config-put", 110, ca_config_put, MESH_CA_CONFIG_PUT_FIELDS, kCaConfigLevel) \
   B(X, 120, SilencePut, "silence-put", 120, silence_put, MESH_SILENCE_PUT_FIELDS, kSilenceLevel)             \
   B(X, 121, SilenceDelete, "silence-delete", 121, silence_delete, MESH_SILENCE_DELETE_FIELDS, kSilenceLevel) \
-  B(X, 130, MemberServices, "member-services", 130, member_services, MESH_MEMBER_SERVICES_FIELDS, kAllowedServicesLevel)
+  B(X, 130, MemberServices, "member-services", 130, member_services, MESH_MEMBER_SERVICES_FIELDS, kAllowedServicesLevel) \
+  B(X, 140, IntentionBatch, "intention-batch", 140, intention_batch, MESH_INTENTION_BATCH_FIELDS, kAtomicWritesLevel)
 
 #define MESH_BODY_KIND(E, value, Kind, text, ...) E(value, Kind, text)
 #define MESH_COMMAND_KIND_VALUES(E) E(0, None, "none") MESH_COMMAND_BODIES(MESH_BODY_KIND, E)

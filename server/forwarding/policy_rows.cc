@@ -52,6 +52,17 @@ struct PolicyRowWriter {
   void add_default() {
     model::Cluster cluster;
     cluster.default_action = catalog.default_action();
+    add_cluster(cluster);
+  }
+
+  // The sibling's agent chooses its command for a write by the level.
+  void add_level() {
+    model::Cluster cluster;
+    if (catalog.cluster() != nullptr) cluster.level = catalog.cluster()->level;
+    add_cluster(cluster);
+  }
+
+  void add_cluster(const model::Cluster& cluster) {
     catalog.each_key(model::kTableCluster,
                      [&](const Bytes& key) { rows.push_back({model::kTableCluster, key, encode(cluster)}); });
   }
@@ -85,6 +96,7 @@ model::ChangeSet policy_rows(const model::Catalog& catalog, model::Rights& right
   PolicyRowWriter writer{catalog, rights, request};
   if (request.subject == model::PolicySubject::Config) writer.add_entries();
   if (request.subject == model::PolicySubject::Intentions) writer.add_intentions();
+  if (request.subject == model::PolicySubject::Intentions && !request.name.empty()) writer.add_level();
   if (request.subject == model::PolicySubject::Queries) writer.add_queries();
   if (request.subject == model::PolicySubject::Default) writer.add_default();
   return {policy_index(catalog, request.subject), std::move(writer.rows)};

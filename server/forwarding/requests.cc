@@ -87,6 +87,8 @@ Status admit_sibling_write(const model::Catalog& catalog, const model::Peering& 
     set_owner(*registration, model::Owner::Catalog);
     operations += registration->services.size() + registration->checks.size();
   }
+  if (const auto* batch = command.intention_batch())
+    operations = batch->writes.size() + batch->deletions.size();
   if (command.deregistration()) command.deregistration()->withdraw = true;
   request.cost += TokenBucket::cost(std::max<std::size_t>(operations, 1), kSiblingWritesPerSecondMax);
   request.body = encode(write);

@@ -43,6 +43,9 @@ void store_token_secret(Transaction& tx, const TokenSecret& secret);
 // Erases the secrets whose owners this command has deleted or changed, or all of them unless secrets are readable.
 void drop_unused_token_secrets(Transaction& tx);
 
+// From kAtomicWritesLevel: makes sure that model::entry_index() has risen for each destination whose intentions the command has changed.
+void raise_entry_indexes(Transaction& tx, const State& before, const model::Command& command);
+
 // Stores the command's time.
 void advance_time(Transaction& tx);
 // Whether command time has recently leapt so far that a wrong clock is the likely cause.

@@ -26,6 +26,7 @@ Result<Applied> apply(Transaction& tx, const model::IntentionUpsertCommand& body
   next.create_index = existing != nullptr ? existing->create_index : 0;
   next.modify_index = existing != nullptr ? existing->modify_index : 0;
   next.updated_by = existing != nullptr ? existing->updated_by : std::string();
+  next.entry_index = existing != nullptr ? existing->entry_index : 0;
   if (next.position == 0 && existing != nullptr) next.position = existing->position;
   settle_protection(next, existing, tx.time());
   const std::string id = next.id;
@@ -34,6 +35,7 @@ Result<Applied> apply(Transaction& tx, const model::IntentionUpsertCommand& body
   if (next.protection) MESH_TRY_STATUS(check_agents_enforce(tx.state(), model::kProtectionLevel, "the protection of a service"));
   next.updated_by = body.intention.updated_by;
   next.updated_at = tx.time();
+  next.entry_index = 0;
   tx.upsert(model::kTableIntentions, id, std::move(next), existing);
   if (!model::RuleSource::parse(body.intention.source).sameness_group.empty())
     MESH_TRY_STATUS(check_peer_rules(tx.state()));

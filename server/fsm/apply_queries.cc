@@ -10,6 +10,7 @@ Result<Applied> apply(Transaction& tx, const model::QueryPutCommand& body) {
   const model::RowTable<model::PreparedQuery> all = tx.catalog().queries();
   const model::PreparedQuery* existing = all.find(query.id);
   if (!query.id.empty() && existing == nullptr) return error(Code::NotFound, "Query not found");
+  if (body.cas && *body.cas != (existing == nullptr ? 0 : existing->modify_index)) return Applied{false, query.id};
   if (!query.session.empty() && tx.state().sessions().find(query.session) == nullptr) return error(Code::Precondition, "invalid session \"{}\"", query.session);
   if (existing == nullptr && all.size() >= model::kQueriesMax) return error(Code::Overloaded, "there are {} prepared queries: delete some", model::kQueriesMax);
   bool taken = all.find(query.name) != nullptr;

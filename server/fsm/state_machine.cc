@@ -58,6 +58,7 @@ raft::ApplyResult StateMachine::apply(raft::Index index, ByteView payload) {
   CHECK(applied.ok() || !certain, "a key-value command was refused: {}", applied.error().message);
   if (applied.ok() && !certain) update_mesh_gateways(attempt);
   if (applied.ok() && !certain) record_history(attempt, state_, command->by);
+  if (applied.ok() && !certain) raise_entry_indexes(attempt, state_, *command);  // not part of the history
   Transaction tx = applied.ok() ? std::move(attempt) : Transaction(std::move(state_), origin);
   state_ = State();
   const model::CommandResult result = result_of(applied, index.value());

@@ -5,22 +5,16 @@
 #include "model/policy/intention_check.h"
 #include "model/releases.h"
 #include "model/routing/canary_control.h"
+#include "server/rpc/rule_log.h"
 #include "server/state/levels.h"
 
 namespace mesh::server {
 
 namespace {
 
-std::string action_of(const model::Intention& intention) {
-  const std::string action(enum_text(intention.audit ? model::IntentionAction::Audit : intention.action));
-  return intention.permissions.empty() || intention.audit ? action : "HTTP rules";
-}
-
 PolicyChange change_of(const State& state, const model::IntentionUpsertCommand& body) {
   const model::Intention& rule = body.intention;
-  const model::Intention* before = state.catalog().intention_between(rule.source, rule.destination);
-  const bool gains_rules = before != nullptr && before->permissions.empty() && !rule.permissions.empty();
-  return {gains_rules ? fmt::format("{} -> {}", action_of(*before), action_of(rule)) : action_of(rule), rule.source, rule.destination, {}, {}};
+  return {rule_change_text(state.catalog().intention_between(rule.source, rule.destination), rule), rule.source, rule.destination, {}, {}};
 }
 
 PolicyChange change_of(const State& state, const model::IntentionDeleteCommand& body) {
@@ -52,6 +46,9 @@ Status prepare_rule(const State& state, model::Command& command) {
   } else if (command.intention_upsert()) {
     model::Intention& rule = command.intention_upsert()->intention;
     MESH_TRY_STATUS(model::prepare_write(rule, state.catalog().intention_between(rule.source, rule.destination)));
+  } else if (command.intention_batch()) {
+    for (model::IntentionUpsertCommand& write : command.intention_batch()->writes)
+      MESH_TRY_STATUS(model::prepare_write(write.intention, state.catalog().intention_between(write.intention.source, write.intention.destination)));
   } else {
     return {};
   }
@@ -70,6 +67,10 @@ std::optional<PolicyChange> take_policy_change(const State& state, const Caller&
   } else if (command.intention_delete()) {
     change = change_of(state, *command.intention_delete());
     change.by = who(std::exchange(command.intention_delete()->by, {}));
+  } else if (command.intention_batch()) {
+    model::IntentionBatchCommand& body = *command.intention_batch();
+    change.by = body.by = who(body.by);
+    change.batch_since = state.time();
   } else if (command.intention_default()) {
     change = {fmt::format("default {}", enum_text(*command.intention_default()->action)), {}, {}, who(command.by), {}};
   } else if (command.certificate_revoke()) {
@@ -118,11 +119,14 @@ std::optional<PolicyChange> take_policy_change(const State& state, const Caller&
   return change;
 }
 
-void log_policy_change(const PolicyChange& change, const Result<Bytes>& result) {
+void log_policy_change(const State& state, const PolicyChange& change, const Result<Bytes>& result) {
   const auto applied = result.ok() ? decode<model::CommandResult>(*result) : Result<model::CommandResult>(result.error());
   if (!applied.ok() || applied->code != 0 || !applied->applied) return;
   const std::string& rule = applied->id;
-  if (change.life == Duration{})
+  if (change.batch_since)
+    for (const RuleChange& one : rule_changes(state.history(), *change.batch_since, applied->index))
+      LOG_INFO("policy changed", {"change", one.what}, {"source", one.source}, {"destination", one.destination}, {"rule", one.id}, {"by", change.by});
+  else if (change.life == Duration{})
     LOG_INFO("policy changed", {"change", change.what}, {"source", change.source}, {"destination", change.destination}, {"rule", rule},
              {"by", change.by});
   else

@@ -22,6 +22,7 @@ struct PolicyChange {
   std::string by;
   std::string why;         // of a grant
   Duration life{};         // likewise
+  std::optional<WallTime> batch_since{};  // of an IntentionBatch, whose changes the history has from this command time on
 };
 
 // "uid 0 (ann) on host-a, with token ops". The first part is the word of that host's agent.
@@ -35,6 +36,6 @@ struct PolicyChange {
 [[nodiscard]] std::optional<PolicyChange> take_policy_change(const State& state, const Caller& caller,
                                                              const std::string& own_node, WallTime now, model::Command& command);
 // result: of the command; one that was refused changed nothing.
-void log_policy_change(const PolicyChange& change, const Result<Bytes>& result);
+void log_policy_change(const State& state, const PolicyChange& change, const Result<Bytes>& result);
 
 }  // namespace mesh::server

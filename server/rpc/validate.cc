@@ -10,6 +10,7 @@
 #include "model/kv/kv.h"
 #include "model/names.h"
 #include "model/policy/rule_source.h"
+#include "model/rpc/intention_batch.h"
 #include "model/rpc/protocol.h"
 #include "model/identity/revocation.h"
 #include "model/rpc/txn.h"
@@ -159,6 +160,13 @@ Status validate_body(const model::GrantEndCommand& body) {
 Status validate_body(const model::IntentionDeleteCommand& body) {
   if (!body.id.empty() || (!body.source.empty() && !body.destination.empty())) return check_author(body.by);
   return error(Code::Invalid, "specify the intention's ID, or its source and destination");
+}
+
+Status validate_body(const model::IntentionBatchCommand& body) {
+  MESH_TRY_STATUS(model::check_shape(body));
+  MESH_TRY_STATUS(check_text("the destination", body.destination, kDescriptionBytesMax));
+  for (const model::IntentionUpsertCommand& write : body.writes) MESH_TRY_STATUS(validate_body(write));
+  return check_author(body.by);
 }
 
 Status validate_body(const model::IntentionDefaultCommand& body) {

@@ -3,6 +3,7 @@
 #include "model/acl/permit.h"
 #include "model/policy/intention_check.h"
 #include "model/routing/canary_control.h"
+#include "model/rpc/intention_batch.h"
 
 namespace mesh::server {
 namespace {
@@ -25,6 +26,23 @@ bool holds_entry(const model::Rights& rights, const model::ConfigEntry& entry) {
 
 bool holds_rules_for(const model::Rights& rights, std::string_view destination) {
   return rights.allows(model::intentions_to(destination, model::AclAccess::Write));
+}
+
+// Each rule counts in full, as in check_regex_reserve().
+Result<RegexChange> batch_regex_change(const model::Catalog& catalog,
+                                       const model::IntentionBatchCommand& batch, RegexPrograms wanted) {
+  RegexPrograms stored;
+  std::size_t added = 0, removed = 0;
+  for (const model::IntentionUpsertCommand& write : batch.writes)
+    added += total_cost(regexes_of(&write.intention, model::check_rule));
+  for (const model::Intention* rule : model::displaced_rules(catalog, batch)) {
+    RegexPrograms programs = regexes_of(rule, model::check_rule);
+    removed += total_cost(programs);
+    stored.merge(programs);
+  }
+  MESH_TRY_STATUS(check_regex_budget(wanted, stored, kEntryRegexCostMax));
+  for (const auto& program : stored) wanted.erase(program);
+  return RegexChange{std::move(wanted), added - std::min(added, removed)};
 }
 
 // `held` returns the caller's part of `before`. It is called only near the limit.
@@ -103,6 +121,8 @@ Status check_reserves(const State& state, const model::Rights& rights, const mod
 Result<RegexChange> regex_change(const model::Catalog& catalog, const model::Command& command,
                                  RegexPrograms wanted) {
   if (command.migrate()) return RegexChange{std::move(wanted)};  // copies have no budget, as in a restore
+  if (const auto* batch = command.intention_batch())
+    return batch_regex_change(catalog, *batch, std::move(wanted));
   RegexPrograms stored;
   if (const auto* put = command.config_put())
     stored = regexes_of(catalog.config_entry(put->entry.kind, put->entry.name), model::config_entry_faults);

@@ -260,7 +260,7 @@ void WriteService::commit(Write write, const Caller& caller) {
       limited_in_flight_ = false;
       limited_timer_.start_after({});
     }
-    if (policy) log_policy_change(*policy, result);
+    if (policy) log_policy_change(parts_.state(), *policy, result);
     if (result.ok() && !warning.empty()) add_warning(*result, std::move(warning));
     reply.finish(std::move(result));
     if (watched) watches_.announce(parts_.state().catalog().index());

@@ -164,8 +164,8 @@ LATER_CHANGES = [
           get("", "config/service-intentions/vault", {"Sources": AnyOrder({"Name": "a", "Action": "allow"}, {"Name": "b", "Action": "deny"})})),
     undo_races_with_a_write,
     story("a restore is undone one object at a time", ctl("", "snapshot save @folder/state"), put("", "config", sources(a="deny", b="allow")),
-          ctl("", "snapshot restore @folder/state"), last("intention", Index=Keep("first")),
-          back("first", status=409, want=Text("modified 2 objects")), ctl("", "history undo @first --kind intention --name 'a -> vault' --why lost"),
+          put("", SHOP, {"Action": "allow"}), ctl("", "snapshot restore @folder/state"), last("intention", Index=Keep("first")),
+          back("first", status=409, want=Text("modified 3 objects")), ctl("", "history undo @first --kind intention --name 'a -> vault' --why lost"),
           get("", "config/service-intentions/vault", {"Sources": AnyOrder({"Name": "a", "Action": "deny"}, {"Name": "b", "Action": "deny"})})),
 ]
 

@@ -1,4 +1,5 @@
 #include "agent/http_api/mesh/policy_preview.h"
+#include "agent/http_api/mesh/intention_batches.h"
 #include "base/text/regex_scope.h"
 #include "model/acl/attribution.h"
 #include "model/acl/delegation.h"
@@ -15,6 +16,7 @@
 #include "model/plan/route_warnings.h"
 #include "model/policy/intention_check.h"
 #include "model/policy/matching_rules.h"
+#include "model/policy/service_intentions.h"
 #include "model/routing/entry_json.h"
 #include "model/routing/subset_instances.h"
 #include "net/url.h"
@@ -113,7 +115,30 @@ class PolicyPreview {
         response_.changes.begin(), response_.changes.end(),
         [](const PreviewChange& change) { return change.kind == enum_text(model::ConfigKind::JwtProvider); });
     add_coverage();
+    if (auto requests = atomic_requests(); requests.ok()) response_.requests = std::move(*requests);
     return {};
+  }
+
+  // The changes' own requests, except that a destination's intentions share one.
+  Result<std::vector<model::PlannedRequest>> atomic_requests() const {
+    std::vector<model::PlannedRequest> batches, requests;
+    std::string pruned = request_.prune;
+    for (model::IntentionBatchCommand& batch : model::batch_by_destination(writes_, deletions_)) {
+      if (model::same_name(batch.destination, pruned))  // no source may have been added since
+        batch.cas = model::entry_index(context_.catalog.intentions_to(std::exchange(pruned, {})));
+      MESH_TRY(request, planned_request(context_.catalog, batch));
+      batches.push_back(std::move(request));
+    }
+    for (const PreviewChange& change : response_.changes) {
+      if (change.change == "same") continue;
+      if (change.kind != "intention") {
+        requests.push_back({change.method, change.path, change.body});
+        continue;
+      }
+      std::ranges::move(batches, std::back_inserter(requests));
+      batches.clear();
+    }
+    return requests;
   }
 
   void add_coverage() {
@@ -225,6 +250,8 @@ class PolicyPreview {
     const model::Command conditional = model::make_command(
         model::IntentionDeleteCommand{.source = rule.source, .destination = rule.destination, .cas = index});
     if (context_.catalog.cluster()->level >= conditional.level) path += fmt::format("&cas={}", index);
+    if (deleted) deletions_.push_back(*conditional.intention_delete());
+    if (!deleted && change != "same") writes_.push_back({.intention = rule, .cas = index});
     response_.changes.push_back(
         {.kind = "intention",
          .name = pair_name(rule),
@@ -363,6 +390,8 @@ class PolicyPreview {
   model::FlowsResponse record_;
   std::vector<model::Intention> stored_;
   std::vector<model::Intention> after_;
+  std::vector<model::IntentionUpsertCommand> writes_;
+  std::vector<model::IntentionDeleteCommand> deletions_;
   std::map<std::string, RuleEffects> affected_;  // by edited or deleted pair
   model::Destinations destinations_;
   std::set<model::FlowKey> listed_;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "model/acl/rights.h"
+#include "model/plan/intention_requests.h"
 #include "model/plan/suggestion.h"
 #include "model/telemetry/flow.h"
 
@@ -50,16 +51,18 @@ struct PreviewFlow {
   MESH_MESSAGE(PreviewFlow, MESH_PREVIEW_FLOW_FIELDS)
 };
 
-#define MESH_PREVIEW_RESPONSE_FIELDS(F)                                                                  \
-  F(1, ListOf<PreviewError>, errors, "Errors", "")                                                       \
-  F(2, ListOf<PreviewChange>, changes, "Changes", "in write order")                                      \
-  F(3, ListOf<PreviewFlow>, flows, "Flows", "")                                                          \
-  F(4, std::uint64_t, flows_tested, "FlowsTested", "")                                                   \
-  F(5, std::string, flows_error, "FlowsError", "")                                                       \
-  F(6, ListOf<std::string>, warnings, "Warnings", "")                                                    \
-  F(7, std::optional<model::RecordCoverage>, coverage, "Coverage", "absent with FlowsError", kOmitEmpty) \
-  F(8, ListOf<model::DirectFlow>, direct, "Direct", "to the destinations that the change concerns")      \
-  F(9, ListOf<model::DirectFlow>, direct_denied, "DirectDenied", "those that the change would or may deny")
+#define MESH_PREVIEW_RESPONSE_FIELDS(F)                                                                     \
+  F(1, ListOf<PreviewError>, errors, "Errors", "")                                                          \
+  F(2, ListOf<PreviewChange>, changes, "Changes", "in write order")                                         \
+  F(3, ListOf<PreviewFlow>, flows, "Flows", "")                                                             \
+  F(4, std::uint64_t, flows_tested, "FlowsTested", "")                                                      \
+  F(5, std::string, flows_error, "FlowsError", "")                                                          \
+  F(6, ListOf<std::string>, warnings, "Warnings", "")                                                       \
+  F(7, std::optional<model::RecordCoverage>, coverage, "Coverage", "absent with FlowsError", kOmitEmpty)    \
+  F(8, ListOf<model::DirectFlow>, direct, "Direct", "to the destinations that the change concerns")         \
+  F(9, ListOf<model::DirectFlow>, direct_denied, "DirectDenied", "those that the change would or may deny") \
+  F(10, ListOf<model::PlannedRequest>, requests, "Requests", "that save the changes; empty: use theirs",    \
+    kOmitEmpty)
 struct PreviewResponse {
   MESH_MESSAGE(PreviewResponse, MESH_PREVIEW_RESPONSE_FIELDS)
 };

@@ -1,4 +1,5 @@
 // Handlers for /v1/mesh/protect and /v1/mesh/protection.
+#include "agent/http_api/mesh/fresh_view.h"
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/protect/callers.h"
 #include "agent/http_api/protect/planner.h"
@@ -111,7 +112,11 @@ void handlers::mesh_protect(std::unique_ptr<Call> call) {
     write_json(out, plan);
     return {};
   };
-  run_with_record(std::move(call), flows, std::move(job));
+  if (!call->view().connected) return call->fail(error(Code::Unavailable, "no server is reachable"));
+  with_fresh_view(std::move(call), kReadTime,
+                  [flows, run = std::move(job)](std::unique_ptr<Call> fresh) mutable {
+                    run_with_record(std::move(fresh), flows, std::move(run));
+                  });
 }
 
 void handlers::mesh_protection(std::unique_ptr<Call> call) {

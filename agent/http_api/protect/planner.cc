@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "agent/http_api/mesh/intention_batches.h"
 #include "agent/http_api/protect/callers.h"
 #include "agent/http_api/protect/service_rules.h"
 #include "model/acl/viewer.h"
@@ -307,7 +308,8 @@ class ProtectPlanner {
 
   // `force` accepts the risks.
   void propose(const ServiceRules::Rules& rules, ProtectionStage next, std::vector<std::string> risks) {
-    std::vector<model::PlannedChange> changes = rules_.changes_to(rules);
+    const model::IntentionBatchCommand batch = rules_.batch_to(rules);
+    std::vector<model::PlannedChange> changes = describe_changes(batch);
     if (changes.empty()) return;
     for (std::string& risk : risks)
       (request_.force ? plan_.notes : plan_.blockers).push_back(std::move(risk));
@@ -319,6 +321,9 @@ class ProtectPlanner {
     else if (!cluster_supports(catalog_.cluster(), model::kProtectionLevel))
       plan_.blockers.emplace_back("the cluster's command level is too low; see 'meshctl cluster status'");
     if (!plan_.blockers.empty()) return;
+    auto request = planned_request(catalog_, batch);
+    if (!request.ok()) return plan_.blockers.push_back(request.error().message);
+    plan_.request = std::move(*request);
     plan_.changes = std::move(changes);
     plan_.next = next;
   }

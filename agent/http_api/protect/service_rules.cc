@@ -6,10 +6,9 @@
 #include <tuple>
 #include <utility>
 
-#include "base/schema/message_json.h"
 #include "model/policy/intention_check.h"
 #include "model/policy/rule_source.h"
-#include "net/url.h"
+#include "model/policy/service_intentions.h"
 
 namespace mesh::agent {
 namespace {
@@ -67,27 +66,6 @@ std::string rule_summary(const Intention& rule) {
   text += ", and close its ports";
   return protection.except.empty() ? text
                                    : fmt::format("{} except to {}", text, fmt::join(protection.except, ", "));
-}
-
-std::string exact_rule_path(const Intention& rule) {
-  return fmt::format("/v1/connect/intentions/exact?source={}&destination={}",
-                     net::percent_encode(rule.source, net::Slash::Keep),
-                     net::percent_encode(rule.destination, net::Slash::Keep));
-}
-
-std::string conditional_rule_path(const Intention& rule) {
-  return fmt::format("{}&cas={}", exact_rule_path(rule), rule.modify_index);
-}
-
-// The servers do not delete the rule of a protected service, so that one first returns to observation.
-void add_deletion(Intention rule, std::vector<model::PlannedChange>& changes) {
-  std::string path = conditional_rule_path(rule);
-  if (rule.protection && rule.protection->stage == model::ProtectionStage::Protected) {
-    rule.protection->stage = model::ProtectionStage::Observed;
-    changes.push_back({"reopen the ports of " + rule.destination, "PUT", path, to_json(rule)});
-    path = exact_rule_path(rule);
-  }
-  changes.push_back({fmt::format("delete {} -> {}", rule.source, rule.destination), "DELETE", path, ""});
 }
 
 auto written_fields(const Intention& rule) {
@@ -241,27 +219,43 @@ model::IntentionRules ServiceRules::compiled(const Rules& rules) const {
   return {all, catalog_.default_action(), {}, &catalog_};
 }
 
-std::vector<model::PlannedChange> ServiceRules::changes_to(const Rules& wanted) const {
-  std::vector<Intention> writes;
+model::IntentionBatchCommand ServiceRules::batch_to(const Rules& wanted) const {
+  model::IntentionBatchCommand batch{.destination = service_,
+                                     .cas = model::entry_index(catalog_.intentions_to(service_))};
   for (const auto& [source, rule] : wanted) {
     const auto before = stored_.find(source);
     if (before != stored_.end() && written_fields(before->second) == written_fields(rule)) continue;
-    Intention& write = writes.emplace_back(rule);
-    write.id.clear();
-    write.modify_index = before == stored_.end() ? 0 : before->second.modify_index;
+    Intention write = rule;
     if (!write.protection && before != stored_.end() && before->second.protection) write.protection.emplace();
+    batch.writes.push_back({.intention = std::move(write)});
   }
-  // The stage is written last, so that an interrupted run has not claimed it.
-  std::ranges::stable_sort(writes, {}, [](const Intention& rule) {
-    return std::pair(rule.source == model::kAnyService, rule.source == model::kAnyNode);
+  // A plan lists exceptions before the wildcards that they override, and deletes them afterwards.
+  std::ranges::stable_sort(batch.writes, {}, [](const model::IntentionUpsertCommand& write) {
+    return std::pair(write.intention.source == model::kAnyService, write.intention.source == model::kAnyNode);
   });
+  for (const bool wildcards : {true, false}) {
+    for (const auto& [source, rule] : stored_) {
+      if (wanted.contains(source) || source.ends_with('*') != wildcards) continue;
+      batch.deletions.push_back({.source = source, .destination = service_});
+      if (!rule.protection || rule.protection->stage != model::ProtectionStage::Protected) continue;
+      // The servers delete the rule of a protected service only once its protection is removed.
+      batch.writes.push_back({.intention = rule});
+      batch.writes.back().intention.protection.emplace();
+    }
+  }
+  for (model::IntentionUpsertCommand& write : batch.writes) write.intention.id.clear();
+  return batch;
+}
+
+std::vector<model::PlannedChange> describe_changes(const model::IntentionBatchCommand& batch) {
   std::vector<model::PlannedChange> changes;
-  for (const Intention& rule : writes)
-    changes.push_back({rule_summary(rule), "PUT", conditional_rule_path(rule), to_json(rule)});
-  // Wildcards are deleted before their exceptions.
-  for (const bool wildcards : {true, false})
-    for (const auto& [source, rule] : stored_)
-      if (!wanted.contains(source) && source.ends_with('*') == wildcards) add_deletion(rule, changes);
+  for (const model::IntentionUpsertCommand& write : batch.writes) {
+    const bool deleted = std::ranges::count(batch.deletions, write.intention.source,
+                                            &model::IntentionDeleteCommand::source) != 0;
+    changes.push_back({deleted ? "reopen the ports of " + batch.destination : rule_summary(write.intention)});
+  }
+  for (const model::IntentionDeleteCommand& deletion : batch.deletions)
+    changes.push_back({fmt::format("delete {} -> {}", deletion.source, deletion.destination)});
   return changes;
 }
 

@@ -25,6 +25,8 @@ namespace mesh::agent {
 [[nodiscard]] std::string_view admitted_wildcard(const model::IntentionRules& rules,
                                                  std::string_view service);
 
+[[nodiscard]] std::vector<model::PlannedChange> describe_changes(const model::IntentionBatchCommand& batch);
+
 class ServiceRules {
  public:
   using Rules = std::map<std::string, model::Intention, model::NameLess>;  // by source
@@ -48,8 +50,8 @@ class ServiceRules {
   void allow(Rules& rules, const std::string& source) const;
 
   [[nodiscard]] model::IntentionRules compiled(const Rules& rules) const;
-  // In an order in which no step denies a caller that both the stored and the wanted rules allow.
-  [[nodiscard]] std::vector<model::PlannedChange> changes_to(const Rules& wanted) const;
+  // Conditional on all the stored rules of the service.
+  [[nodiscard]] model::IntentionBatchCommand batch_to(const Rules& wanted) const;
 
  private:
   [[nodiscard]] model::Intention wildcard_rule(const Rules& earlier, model::Protection protection) const;

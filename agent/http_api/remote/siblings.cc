@@ -47,6 +47,7 @@ bool runs_on_sibling(ActHandler handler) {
                                       intention_delete,
                                       intention_exact_put,
                                       intention_exact_delete,
+                                      intention_batch,
                                       intention_default_put};
   return std::ranges::count(kHandlers, handler) != 0;
 }
@@ -78,6 +79,8 @@ std::optional<model::PolicyReadRequest> needed_policy(const Route& route, const 
     const auto entry = from_json<model::ServiceIntentions>(*json, {.allow_idle = true});
     return config_selection(model::kServiceIntentions, entry.ok() ? entry->name : std::string());
   }
+  if (is(intention_batch))
+    return config_selection(model::kServiceIntentions, call.target().query.get("destination").value_or(""));
   if (is(intention_exact)) {
     const std::string_view name = call.target().query.get("destination").value_or("");
     return config_selection(model::kServiceIntentions, name.starts_with("default/") ? "" : name);

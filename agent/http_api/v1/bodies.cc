@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "model/cluster/server_health.h"
+#include "model/names.h"
 #include "model/service/service_settings.h"
 
 namespace mesh::agent {
@@ -50,7 +51,10 @@ ServerHealth health_of(const model::ServerStatus& server, const model::StatusRes
 
 }  // namespace
 
-void reconcile_catalog_port(const model::Catalog& catalog, std::string_view node, model::ServiceDefinition& service) {
+void reconcile_catalog_port(const model::Catalog& catalog, std::string_view node, model::ServiceDefinition& service, model::TopicSet& read) {
+  const auto is_other = [&service](const model::ServicePort& one) { return one.port != service.port; };
+  if (service.port != 0 && std::ranges::any_of(service.ports, is_other) && model::name_fault(service.name).empty())
+    read.insert(model::Topic::service(service.name));
   const model::Node* row = catalog.find_node(node);
   model::reconcile_main_port(service, row == nullptr ? nullptr : catalog.instance(row->id, service.id.empty() ? service.name : service.id));
 }

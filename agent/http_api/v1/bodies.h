@@ -238,7 +238,7 @@ struct KeyringAnswer {
   MESH_MESSAGE(KeyringAnswer, MESH_KEYRING_ANSWER_FIELDS)
 };
 
-// model::reconcile_main_port() for a write to the catalog.
-void reconcile_catalog_port(const model::Catalog& catalog, std::string_view node, model::ServiceDefinition& service);
+// model::reconcile_main_port() for a write to the catalog. If the result depends on the stored instance, its topic is added to `read`.
+void reconcile_catalog_port(const model::Catalog& catalog, std::string_view node, model::ServiceDefinition& service, model::TopicSet& read);
 
 }  // namespace mesh::agent

@@ -2,6 +2,7 @@
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/call.h"
 #include "agent/http_api/remote/siblings.h"
+#include "agent/http_api/mesh/fresh_view.h"
 #include "agent/http_api/routes.h"
 #include "base/schema/message_tree.h"
 #include "model/names.h"
@@ -70,7 +71,7 @@ Result<model::DeregisterCommand> command_of(const CatalogDeregistration& body, s
 }
 
 template <class Body>
-void write_from(std::unique_ptr<Call> call) {
+void write_from(std::unique_ptr<Call> call, bool is_fresh = false) {
   auto body = call->body_as<Body>();
   if (!body.ok()) return call->fail(body.error());
   if (const std::string alias = model::fold_name(body->datacenter); call->view().catalog.peering(alias) != nullptr)
@@ -80,7 +81,10 @@ void write_from(std::unique_ptr<Call> call) {
     const JsonValue json = call->json_body().value();
     for (const auto& [name, value] : json.members())
       if (body->service && same_spelling(name, "Service")) model::retain_proxy_json(value, *body->service, model::Owner::Catalog);
-    if (body->service) reconcile_catalog_port(call->view().catalog, body->node, *body->service);
+    model::TopicSet read;
+    if (body->service) reconcile_catalog_port(call->view().catalog, body->node, *body->service, read);
+    if (!read.empty() && !is_fresh && !call->is_forwarded())
+      return with_fresh_topics(std::move(call), std::move(read), [](std::unique_ptr<Call> fresh) { write_from<Body>(std::move(fresh), true); });
   }
   auto command = command_of(std::move(body).value(), call->view().datacenter);
   if (!command.ok()) return call->fail(command.error());

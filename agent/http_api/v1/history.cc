@@ -7,7 +7,10 @@
 #include "model/catalog/history.h"
 
 #include <map>
+#include <set>
 
+#include "agent/http_api/mesh/fresh_view.h"
+#include "agent/http_api/mesh/intention_batches.h"
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/remote/read_forwarder.h"
 #include "agent/http_api/routes.h"
@@ -19,6 +22,7 @@
 #include "model/plan/config_entries.h"
 #include "model/plan/undo.h"
 #include "model/routing/canary_control.h"
+#include "model/rpc/intention_batch.h"
 
 namespace mesh::agent {
 namespace {
@@ -237,15 +241,6 @@ Result<NetChanges> net_changes(History& history, WallTime from, WallTime to) {
   return rows;
 }
 
-void with_fresh_view(std::unique_ptr<Call> call, UniqueFunction<void(std::unique_ptr<Call>, AgentViewPtr)> then) {
-  ApiParts& parts = call->parts();
-  const MonoTime deadline = call->deadline(kReadTime);
-  auto on_view = [call = std::move(call), then = std::move(then)](const Result<AgentViewPtr>& view) mutable { view.ok() ? then(std::move(call), *view) : call->fail(view.error()); };
-  parts.servers.barrier(model::ReadMode::Default, deadline, [&parts, deadline, on_view = std::move(on_view)](const Result<std::uint64_t>& index) mutable {
-    index.ok() ? parts.catch_up.await(*index, deadline, std::move(on_view)) : on_view(index.error());
-  });
-}
-
 // The catalog with the later changes undone.
 Status select_state_at(const model::Catalog& catalog, History& history, WallTime time) {
   auto rows = net_changes(history, time, WallTime::max());
@@ -294,19 +289,32 @@ Result<model::Command> rollback_of(const model::Catalog& catalog, const HistoryE
   return model::make_command(model::AclPutCommand{.object = *object, .replace = catalog.acl_object(object->kind, object->id) != nullptr, .cas = cas});
 }
 
-// One command can change several objects: a restore, a migration, the deletion of an auth method.
-Result<const HistoryEntry*> change_to_roll_back(Call& call, const History& history, std::uint64_t index) {
+// Whether they are the rules of one service-intentions entry, and none has moved to another pair.
+bool is_one_entry(const std::vector<const HistoryEntry*>& entries) {
+  std::set<std::string, model::NameLess> destinations;
+  for (const HistoryEntry* entry : entries) {
+    if (entry->table_id != model::kTableIntentions) return false;
+    const auto before = rolled_back_row<model::Intention>(*entry, true), after = rolled_back_row<model::Intention>(*entry, false);
+    if (!before.ok() || !after.ok() || !model::same_name(before->source, after->source)) return false;
+    destinations.insert({before->destination, after->destination});
+  }
+  return destinations.size() == 1;
+}
+
+// One command can change several objects: a restore, a migration, the deletion of an auth method. The result has several only for one entry.
+Result<std::vector<const HistoryEntry*>> change_to_roll_back(Call& call, const History& history, std::uint64_t index) {
   const HistoryEntry* found = nullptr;
-  std::size_t undoable = 0;
+  std::vector<const HistoryEntry*> undoable;
   for (const HistoryEntry& entry : history.entries) {
     const auto subject = entry.index == index ? subject_wanted(call.target(), call.rights(), call.view().catalog, entry) : std::nullopt;
     const bool can_undo = subject && is_undoable(entry, subject->kind);
     if (can_undo || (subject && found == nullptr)) found = &entry;
-    undoable += can_undo ? 1 : 0;
+    if (can_undo) undoable.push_back(&entry);
   }
   if (found == nullptr) return error(Code::NotFound, "the history has no change {}", index);
-  if (undoable <= 1) return found;
-  return error(Code::Conflict, "change {0} modified {1} objects; select one by its kind and name ('meshctl history show {0}' lists them)", index, undoable);
+  if (undoable.size() <= 1) return std::vector{found};
+  if (has_level(call, model::kAtomicWritesLevel) && undoable.size() <= 2 * model::kIntentionBatchRulesMax && is_one_entry(undoable)) return undoable;
+  return error(Code::Conflict, "change {0} modified {1} objects; select one by its kind and name ('meshctl history show {0}' lists them)", index, undoable.size());
 }
 
 // None: there is nothing to change.
@@ -325,31 +333,61 @@ Result<std::optional<model::Command>> undo_of(Call& call, const model::Catalog& 
 
 void reply_rolled_back(Call& call, std::uint64_t index) { call.reply_json(fmt::format(R"({{"Index":{}}})", index)); }
 
-void roll_back(std::unique_ptr<Call> call, const model::Catalog& catalog, const History& history, std::uint64_t index, const std::string& why) {
-  const auto entry = change_to_roll_back(*call, history, index);
-  const auto cas = call->target().number("cas");
-  if (!entry.ok() || !cas.ok()) return call->fail(entry.ok() ? cas.error() : entry.error());
+void write_rollback(std::unique_ptr<Call> call, model::Command command, std::uint64_t index, bool conditional) {
+  apply_and_show(std::move(call), std::move(command), [index, conditional](Call& done, const AgentView&, const model::CommandResult& result) {
+    if (result.applied) return reply_rolled_back(done, result.index);
+    if (conditional) return done.reply_bool(false);
+    done.fail(error(Code::Conflict, "change {} was not undone, because its object was changed at the same time; retry", index));
+  });
+}
+
+// The rules of one entry return together, or not at all.
+void roll_back_entry(std::unique_ptr<Call> call, const model::Catalog& catalog, const History& history, const std::vector<const HistoryEntry*>& rules,
+                     const std::string& by, std::optional<std::uint64_t> cas) {
   const bool undo = call->target().flag("undo");
-  if (undo && !canary_step_of(**entry).empty())
+  std::vector<model::Command> commands;
+  for (const HistoryEntry* rule : rules) {
+    auto command = rollback_of(catalog, *rule, undo, by, std::nullopt);
+    const Status may = command.ok() ? model::permit(call->rights(), catalog, *command) : Status(command.error());
+    if (!may.ok()) return call->fail(may.error());
+    if (!undo) {
+      commands.push_back(std::move(*command));
+      continue;
+    }
+    auto planned = undo_of(*call, catalog, history, *rule, by, std::nullopt);
+    if (!planned.ok()) return call->fail(planned.error());
+    if (*planned) commands.push_back(std::move(**planned));
+  }
+  if (commands.empty()) return reply_rolled_back(*call, 0);
+  model::IntentionBatchCommand batch = batch_of(commands);
+  batch.cas = cas;
+  batch.by = by;
+  write_rollback(std::move(call), model::make_command(std::move(batch)), rules.front()->index, cas.has_value());
+}
+
+void roll_back(std::unique_ptr<Call> call, const model::Catalog& catalog, const History& history, std::uint64_t index, const std::string& why) {
+  const auto entries = change_to_roll_back(*call, history, index);
+  const auto cas = call->target().number("cas");
+  if (!entries.ok() || !cas.ok()) return call->fail(entries.ok() ? cas.error() : entries.error());
+  const HistoryEntry& entry = *entries->front();
+  const bool undo = call->target().flag("undo");
+  if (undo && !canary_step_of(entry).empty())
     return call->fail(error(Code::Invalid, "change {} is a canary step and cannot be undone; run 'meshctl canary abort', or undo the change that started the canary", index));
   const std::string by = undo ? model::undo_author(user_of(*call), index, why) : fmt::format("{}, going back to {} for \"{}\",", user_of(*call), index, why);
-  auto command = rollback_of(catalog, **entry, undo, by, *cas);
+  if (entries->size() > 1) return roll_back_entry(std::move(call), catalog, history, *entries, by, *cas);
+  auto command = rollback_of(catalog, entry, undo, by, *cas);
   if (!command.ok()) return call->fail(command.error());
   if (undo) {
     if (const Status may = model::permit(call->rights(), catalog, *command); !may.ok()) return call->fail(may.error());
-    const auto current = model::current_version(catalog, **entry);
+    const auto current = model::current_version(catalog, entry);
     if (current.ok() && cas->value_or(current->modify_index) != current->modify_index) return call->reply_bool(false);
-    auto planned = undo_of(*call, catalog, history, **entry, by, *cas);
+    auto planned = undo_of(*call, catalog, history, entry, by, *cas);
     if (!planned.ok()) return call->fail(planned.error());
     if (!*planned) return reply_rolled_back(*call, 0);
     command = std::move(**planned);
   }
   command->by = by;
-  apply_and_show(std::move(call), std::move(*command), [index, conditional = cas->has_value()](Call& done, const AgentView&, const model::CommandResult& result) {
-    if (result.applied) return reply_rolled_back(done, result.index);
-    if (conditional) return done.reply_bool(false);
-    done.fail(error(Code::Conflict, "change {} was not undone, because its object was changed at the same time; retry", index));
-  });
+  write_rollback(std::move(call), std::move(*command), index, cas->has_value());
 }
 
 }  // namespace
@@ -378,9 +416,10 @@ void handlers::history_diff(std::unique_ptr<Call> call) {
 void handlers::history_state(std::unique_ptr<Call> call) {
   const auto time = time_asked(*call, "at", WallTime::max());
   if (!time.ok()) return call->fail(time.error());
-  with_fresh_view(std::move(call), [time = *time](std::unique_ptr<Call> goes_on, AgentViewPtr view) {
-    if (view->catalog.is_partial()) return forward_to_server(std::move(goes_on), &history_state);
-    reply_history(std::move(goes_on), time, SIZE_MAX, [view, time](History& history) { return select_state_at(view->catalog, history, time); });
+  with_fresh_view(std::move(call), kReadTime, [time = *time](std::unique_ptr<Call> goes_on) {
+    const model::Catalog catalog = goes_on->view().catalog;
+    if (catalog.is_partial()) return forward_to_server(std::move(goes_on), &history_state);
+    reply_history(std::move(goes_on), time, SIZE_MAX, [catalog, time](History& history) { return select_state_at(catalog, history, time); });
   });
 }
 
@@ -391,9 +430,10 @@ void handlers::history_rollback(std::unique_ptr<Call> call) {
   if (!index.ok()) return call->fail(index.error());
   if (!*index || why.empty() || why.size() > kWhyBytesMax) return call->fail(error(Code::Invalid, "change, and a reason of at most {} bytes, are required", kWhyBytesMax));
   if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
-  with_fresh_view(std::move(call), [index = **index, why](std::unique_ptr<Call> fresh, AgentViewPtr view) {
-    HistoryRead::begin(std::move(fresh), {}, [index, why, view](std::unique_ptr<Call> goes_on, const History& history) {
-      roll_back(std::move(goes_on), view->catalog, history, index, why);
+  with_fresh_view(std::move(call), kReadTime, [index = **index, why](std::unique_ptr<Call> fresh) {
+    HistoryRead::begin(std::move(fresh), {}, [index, why](std::unique_ptr<Call> goes_on, const History& history) {
+      const model::Catalog catalog = goes_on->view().catalog;
+      roll_back(std::move(goes_on), catalog, history, index, why);
     });
   });
 }

@@ -5,6 +5,8 @@
 #include <set>
 #include <vector>
 
+#include "agent/http_api/mesh/fresh_view.h"
+#include "agent/http_api/mesh/intention_batches.h"
 #include "agent/http_api/v1/shapes.h"
 #include "base/schema/message_json.h"
 #include "base/text/regex_scope.h"
@@ -44,15 +46,6 @@ Rules ending_rules(const model::Catalog& catalog, const std::string& destination
   return rules;
 }
 
-Status check_write(const Call& call) {
-  MESH_TRY_STATUS(call.check_datacenter());
-  if (!call.view().replica_ready || !call.view().connected)
-    return error(Code::Unavailable, "this agent's catalog is not current, so it cannot tell which intentions to delete; retry later");
-  if (!call.target().query.has("cas")) return {};
-  return error(Code::Unsupported,
-               "cas: not supported for service-intentions, which is written one source at a time");
-}
-
 model::Command end_of(const model::Intention& rule, const std::string& by) {
   model::IntentionDeleteCommand command;
   command.source = rule.source;
@@ -61,58 +54,103 @@ model::Command end_of(const model::Intention& rule, const std::string& by) {
   return model::make_command(std::move(command));
 }
 
-// The new rules first, so that an exception is there before what it excepts is gone.
-Result<std::vector<model::Command>> writes_of(Call& call) {
-  MESH_TRY_STATUS(check_write(call));
+// Without rules it deletes the entry.
+Result<model::IntentionBatchCommand> replacement_of(Call& call, const std::string& destination) {
+  MESH_TRY_STATUS(call.check_datacenter());
+  MESH_TRY_STATUS(call.rights().require(model::intentions_to(destination, model::AclAccess::Write)));
+  MESH_TRY(cas, call.target().number("cas"));
+  return model::IntentionBatchCommand{.destination = destination, .replace = true, .cas = cas, .by = user_of(call)};
+}
+
+Result<model::IntentionBatchCommand> replacement_in_body(Call& call) {
   MESH_TRY(json, call.json_body());
   MESH_TRY(entry, from_json<model::ServiceIntentions>(json, {.refuse_unknown = true, .allow_idle = true, .replacement = model::entry_field_replacement}));
   if (entry.name.empty()) return error(Code::Invalid, "Name: required");
-  MESH_TRY_STATUS(call.rights().require(model::intentions_to(entry.name, model::AclAccess::Write)));
+  MESH_TRY(batch, replacement_of(call, entry.name));
   if (entry.sources.empty())
     return error(Code::Invalid, "Sources: at least one is required; DELETE /v1/config/service-intentions/{} removes them all",
                  entry.name);
-  std::vector<model::Intention> rules;
-  Rules stored;
   std::set<std::string, model::NameLess> sources;
-  const std::string by = user_of(call);
   RegexScope bounded(kRequestRegexCostMax);  // the leader validates the rest
   for (const model::IntentionSource& source : entry.sources) {
     MESH_TRY(rule, model::intention_of(entry, source));
     if (!sources.insert(rule.source).second) return error(Code::Invalid, "Sources: {} is given twice", rule.source);
-    stored.push_back(call.view().catalog.intention_between(rule.source, rule.destination));
-    MESH_TRY_STATUS(model::prepare_write(rule, stored.back()));
-    rules.push_back(std::move(rule));
+    batch.writes.push_back({.intention = std::move(rule)});
+  }
+  return batch;
+}
+
+// The new rules first, so that an exception is there before what it excepts is gone.
+Result<std::vector<model::Command>> single_writes_of(const model::Catalog& catalog, model::IntentionBatchCommand batch) {
+  std::vector<model::Intention> rules;
+  Rules stored;
+  std::set<std::string, model::NameLess> sources;
+  RegexScope bounded(kRequestRegexCostMax);
+  for (model::IntentionUpsertCommand& write : batch.writes) {
+    sources.insert(write.intention.source);
+    stored.push_back(catalog.intention_between(write.intention.source, batch.destination));
+    MESH_TRY_STATUS(model::prepare_write(write.intention, stored.back()));
+    rules.push_back(std::move(write.intention));
   }
   assign_positions(rules, stored);
   std::vector<model::Command> out;
   for (model::Intention& rule : rules)
-    out.push_back(model::make_command(model::IntentionUpsertCommand{.intention = std::move(rule), .by = by}));
+    out.push_back(model::make_command(model::IntentionUpsertCommand{.intention = std::move(rule), .by = batch.by}));
   std::stable_sort(out.begin(), out.end(), [](const model::Command& a, const model::Command& b) {  // and is written after them
     return specificity(a.intention_upsert()->intention) > specificity(b.intention_upsert()->intention);
   });
-  for (const model::Intention* present : ending_rules(call.view().catalog, entry.name)) {
-    if (!sources.contains(present->source)) out.push_back(end_of(*present, by));
+  for (const model::Intention* present : ending_rules(catalog, batch.destination)) {
+    if (!sources.contains(present->source)) out.push_back(end_of(*present, batch.by));
   }
   return out;
 }
 
 void write_all(std::unique_ptr<Call> call, std::vector<model::Command> commands, std::size_t next,
-               std::string_view answer) {
-  if (next == commands.size()) return call->reply_json(std::string(answer));
+               net::HttpResponse answer) {
+  if (next == commands.size()) return call->reply(std::move(answer));
   ServerClient& servers = call->servers();
   const MonoTime deadline = call->deadline(kWriteTime);
   std::string token = call->caller().token;
   model::Command command = std::move(commands[next]);
   servers.apply(std::move(command), std::move(token), deadline,
                 [call = std::move(call), commands = std::move(commands), next,
-                 answer](const Result<model::CommandResult>& result) mutable {
+                 answer = std::move(answer)](const Result<model::CommandResult>& result) mutable {
                   const bool gone =
                       !result.ok() && result.error().code == Code::NotFound;  // somebody else has ended it
                   if (!result.ok() && !gone)
                     return call->fail(result.error().reworded("{} ({} of {} rules were written)",
                                             result.error().message, next, commands.size()));
-                  write_all(std::move(call), std::move(commands), next + 1, answer);
+                  write_all(std::move(call), std::move(commands), next + 1, std::move(answer));
                 });
+}
+
+void replace_atomically(std::unique_ptr<Call> call, model::IntentionBatchCommand batch) {
+  const bool plain_deletion = batch.writes.empty() && !batch.cas;  // for which Consul returns an empty object
+  apply_then(std::move(call), model::make_command(std::move(batch)), [plain_deletion](std::unique_ptr<Call> done, const model::CommandResult& result) {
+    plain_deletion ? done->reply_json("{}") : answer_applied(*done, result);
+  });
+}
+
+// Older servers, and entries beyond the limits of one command, need a command for each rule.
+void replace_with_fresh_view(std::unique_ptr<Call> call, model::IntentionBatchCommand batch) {
+  const Status atomic = check_atomic(*call, batch);
+  if (atomic.ok()) return replace_atomically(std::move(call), std::move(batch));
+  if (batch.cas) return call->fail(Status(atomic).context("cas").error());
+  net::HttpResponse answer = json_response(batch.writes.empty() ? "{}" : "true", call->target());
+  answer.headers.set("X-Mesh-Warning", "the sources were written one at a time: " + atomic.error().message);
+  auto commands = single_writes_of(call->view().catalog, std::move(batch));
+  if (!commands.ok()) return call->fail(commands.error());
+  write_all(std::move(call), std::move(*commands), 0, std::move(answer));
+}
+
+void replace_entry(std::unique_ptr<Call> call, Result<model::IntentionBatchCommand> batch) {
+  if (!batch.ok()) return call->fail(batch.error());
+  if (check_atomic(*call, *batch).ok()) return replace_atomically(std::move(call), std::move(*batch));
+  if (!call->view().replica_ready || !call->view().connected)
+    return call->fail(error(Code::Unavailable, "this agent's catalog is not current, so it cannot tell which intentions to delete; retry later"));
+  with_fresh_view(std::move(call), kWriteTime, [wanted = std::move(*batch)](std::unique_ptr<Call> fresh) mutable {
+    replace_with_fresh_view(std::move(fresh), std::move(wanted));
+  });
 }
 
 }  // namespace
@@ -154,18 +192,13 @@ Status show_service_intentions(Reading& reading) {
 }
 
 void put_service_intentions(std::unique_ptr<Call> call) {
-  auto commands = writes_of(*call);
-  if (!commands.ok()) return call->fail(commands.error());
-  write_all(std::move(call), std::move(commands).value(), 0, "true");
+  auto batch = replacement_in_body(*call);
+  replace_entry(std::move(call), std::move(batch));
 }
 
 void delete_service_intentions(std::unique_ptr<Call> call) {
-  if (!call->permits(model::intentions_to(call->argument(1), model::AclAccess::Write))) return;
-  if (const Status ready = check_write(*call); !ready.ok()) return call->fail(ready.error());
-  std::vector<model::Command> commands;
-  for (const model::Intention* rule : ending_rules(call->view().catalog, call->argument(1)))
-    commands.push_back(end_of(*rule, user_of(*call)));
-  write_all(std::move(call), std::move(commands), 0, "{}");
+  auto batch = replacement_of(*call, call->argument(1));
+  replace_entry(std::move(call), std::move(batch));
 }
 
 }  // namespace mesh::agent

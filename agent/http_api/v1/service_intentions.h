@@ -1,5 +1,5 @@
 // Configuration entries of the kind service-intentions for the handlers of /v1/config. The catalog has no such rows: an
-// entry is all intentions to one destination, which are written one by one.
+// entry is all intentions to one destination.
 #pragma once
 
 #include <memory>
@@ -14,7 +14,7 @@ namespace mesh::agent {
 [[nodiscard]] Status list_service_intentions(Reading& reading);
 // Of the destination that is the second argument of the path.
 [[nodiscard]] Status show_service_intentions(Reading& reading);
-// Rules that are not in the body, an entry, end. What was written before one is refused stays.
+// Deletes the rules that the entry in the body omits. Atomic, unless check_atomic() fails (mesh/intention_batches.h).
 void put_service_intentions(std::unique_ptr<Call> call);
 void delete_service_intentions(std::unique_ptr<Call> call);
 // Masks credentials unless the caller may write the entry.

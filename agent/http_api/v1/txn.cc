@@ -4,6 +4,7 @@
 #include "model/rpc/txn.h"
 
 #include "agent/http_api/call.h"
+#include "agent/http_api/mesh/fresh_view.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/bodies.h"
 #include "agent/http_api/v1/shapes.h"
@@ -14,9 +15,9 @@
 namespace mesh::agent {
 namespace {
 
-Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVerb verb, const model::Catalog& catalog, std::string_view node) {
+Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVerb verb, const model::Catalog& catalog, std::string_view node, model::TopicSet& read) {
   MESH_TRY(definition, from_request_json<model::ServiceDefinition>(json, {.allow_idle = true}));
-  reconcile_catalog_port(catalog, node, definition);
+  reconcile_catalog_port(catalog, node, definition, read);
   const auto faults = verb == model::TxnVerb::Set || verb == model::TxnVerb::Cas ? model::service_definition_faults(definition) : std::vector<std::string>();
   if (!faults.empty()) return error(Code::Invalid, "Service: {}", faults.front());
   model::retain_proxy_json(json, definition, model::Owner::Catalog);
@@ -24,7 +25,7 @@ Result<model::ServiceInstance> txn_instance(const JsonValue& json, model::TxnVer
 }
 
 // kind: KV, Node, Service or Check, which is also the name of the row inside.
-Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json, const model::Catalog& catalog) {
+Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json, const model::Catalog& catalog, model::TopicSet& read) {
   const auto verb = enum_from_text<model::TxnVerb>(json.at("Verb", same_text).string().value_or(""));
   if (!verb) return error(Code::Invalid, "Verb: {} is not a known verb; see docs/reference/api.md", json.at("Verb", same_text).describe());
   const JsonValue& inner = kind == "KV" ? json : json.at(kind, same_text);
@@ -43,7 +44,7 @@ Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json, con
     MESH_TRY(node, from_request_json<model::Node>(inner));
     op.row.node = std::move(node);
   } else if (kind == "Service") {
-    MESH_TRY(instance, txn_instance(inner, *verb, catalog, json.at("Node", same_text).string().value_or("")));
+    MESH_TRY(instance, txn_instance(inner, *verb, catalog, json.at("Node", same_text).string().value_or(""), read));
     op.row.service = std::move(instance);
   } else {
     MESH_TRY(check, from_request_json<model::Check>(inner, {.allow_idle = true}));
@@ -53,7 +54,7 @@ Result<model::TxnOp> txn_op_of(std::string_view kind, const JsonValue& json, con
   return op;
 }
 
-Result<model::TxnCommand> txn_of(const Call& call) {
+Result<model::TxnCommand> txn_of(const Call& call, model::TopicSet& read) {
   MESH_TRY_STATUS(call.check_datacenter());
   MESH_TRY(json, call.any_json_body());
   if (!json.is_list()) return error(Code::Invalid, "body: {} where a list of operations is expected", json.describe());
@@ -62,7 +63,7 @@ Result<model::TxnCommand> txn_of(const Call& call) {
     const std::size_t index = txn.ops.size();
     for (const std::string_view kind : {"KV", "Node", "Service", "Check"}) {
       if (item.at(kind, same_text).is_null()) continue;
-      MESH_TRY(op, txn_op_of(kind, item.at(kind, same_text), call.view().catalog).context("operation {}", index));
+      MESH_TRY(op, txn_op_of(kind, item.at(kind, same_text), call.view().catalog, read).context("operation {}", index));
       txn.ops.push_back(std::move(op));
     }
     if (txn.ops.size() != index + 1) return error(Code::Invalid, "operation {} needs one of KV, Node, Service and Check", index);
@@ -182,12 +183,13 @@ void answer_txn_read(std::unique_ptr<Call> call, model::KvReadResponse answer) {
   });
 }
 
-}  // namespace
-
-void handlers::txn(std::unique_ptr<Call> call) {
-  auto txn = txn_of(*call);
+void run_txn(std::unique_ptr<Call> call, bool is_fresh) {
+  model::TopicSet read;
+  auto txn = txn_of(*call, read);
   if (!txn.ok()) return call->fail(txn.error());
   if (const std::string why = why_too_large(*txn); !why.empty()) return call->reply(plain_text(413, why));
+  if (!read.empty() && !is_fresh && !model::only_reads(*txn))
+    return with_fresh_topics(std::move(call), std::move(read), [](std::unique_ptr<Call> fresh) { run_txn(std::move(fresh), true); });
   if (!model::only_reads(*txn)) return apply_then(std::move(call), model::make_command(std::move(*txn)), answer_txn);
   auto request = stored_request(*call);
   if (!request.ok()) return call->fail(request.error());
@@ -196,5 +198,9 @@ void handlers::txn(std::unique_ptr<Call> call) {
   request->txn = std::move(*txn);
   read_stored_then(std::move(call), std::move(*request), &answer_txn_read, &render_txn_read);
 }
+
+}  // namespace
+
+void handlers::txn(std::unique_ptr<Call> call) { run_txn(std::move(call), false); }
 
 }  // namespace mesh::agent

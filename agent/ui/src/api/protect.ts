@@ -1,4 +1,4 @@
-// The routes of `meshctl protect`. The agent plans each step, and the browser sends the planned requests.
+// The routes of `meshctl protect`. The agent plans each step, and the browser sends the planned request.
 import { asApiError, json, url, type Params } from "./client";
 import { useQuery, type Result } from "./query";
 import type { PlannedRequest, ProtectionStage } from "./types";
@@ -34,7 +34,8 @@ export interface ServicePlan {
   Gaps: string[];
   Blockers: string[];
   Notes: string[];
-  Changes: (PlannedRequest & { Summary: string })[];
+  Changes: { Summary: string }[];
+  Request?: PlannedRequest;
   Pending: string[];
   Denied?: string;
 }

@@ -407,6 +407,8 @@ export interface Preview extends CallerRecord {
   Changes: (Entry &
     PlannedRequest & { Change: string; Lines: string[]; Effects: string[]; Denied: string })[];
   Flows: { Result: string; Flow: Flow }[];
+  /** Absent if each change needs its own request. */
+  Requests?: PlannedRequest[];
   DirectDenied: DirectFlow[];
   FlowsTested: number;
   FlowsError: string;

@@ -25,12 +25,11 @@ const STEPS: Record<Step, { title: string; goal: ProtectionStage; done: string }
 };
 
 const summaries = (plan: ServicePlan) => plan.Changes.map((change) => change.Summary).join("\n");
-const requests = (plan: ServicePlan) =>
-  plan.Changes.map(({ Method, Path }) => `${Method} ${Path}`).join("\n");
 
 /** Whether the changes of `sent` have yet to reach this agent or the service's hosts. */
 const isRollingOut = (plan: ServicePlan, sent?: ServicePlan) =>
-  !!sent && (plan.Stage !== sent.Next || plan.Pending.length > 0 || requests(plan) === requests(sent));
+  !!sent &&
+  (plan.Stage !== sent.Next || plan.Pending.length > 0 || plan.Request?.Path === sent.Request?.Path);
 
 /** Refreshes the plan while it is blocked or rolling out. One that can be applied stays still to be read. */
 function usePlan(path: string, sent: ServicePlan | undefined, attempt: number) {
@@ -132,9 +131,8 @@ export function ProtectDialog({ step, initial }: { step: Step; initial: ServiceP
       const plan = await json<ServicePlan>(path);
       if (summaries(plan) !== summaries(shown))
         throw new Error("The plan has changed, so nothing was written. Review it again.");
-      for (const change of plan.Changes)
-        if (!(await sendPlanned(change)))
-          throw new Error("Someone else changed an intention meanwhile. Review the remaining changes.");
+      if (plan.Request && !(await sendPlanned(plan.Request)))
+        throw new Error("Someone else changed an intention, so nothing was written. Review the plan again.");
       setSent(plan);
     } finally {
       setAttempt(attempt + 1);

@@ -4,7 +4,7 @@ import { asApiError, json, sendPlanned, token } from "../api/client";
 import { link } from "../api/live";
 import { useAction, type Result } from "../api/query";
 import { useHistory, useRollout } from "../api/reads";
-import type { Entry, Preview, PreviewRequest, Rollout } from "../api/types";
+import type { Entry, PlannedRequest, Preview, PreviewRequest, Rollout } from "../api/types";
 import { Editor, WriteButton } from "../components/controls";
 import { Dialog, DialogButtons, dialog } from "../components/dialog";
 import { useDraftGuard } from "../components/draft";
@@ -64,10 +64,11 @@ export function useReview(draft: PreviewRequest | false, loaded?: Entry) {
 
   async function save() {
     const opened = dialog.value;
+    const requests: PlannedRequest[] = result.data?.Requests ?? changes;
     try {
-      for (const [done, change] of changes.entries()) {
-        if (await sendPlanned(change)) continue;
-        if (done) throw new Error(`Saved ${done} of ${changes.length} changes. The preview shows the rest.`);
+      for (const [done, request] of requests.entries()) {
+        if (await sendPlanned(request)) continue;
+        if (done) throw new Error("Only some changes were saved. The preview shows the rest.");
         return;
       }
       if (dialog.value === opened) dialog.set(<SavedDialog changes={changes} />);

@@ -82,9 +82,12 @@ net::HttpResponse ApiFixture::call(Ask ask) {
   return std::move(out).value();
 }
 
-std::unique_ptr<ApiFixture::Pending> ApiFixture::start(const std::string& target) {
+std::unique_ptr<ApiFixture::Pending> ApiFixture::start(net::HttpMethod method, const std::string& target, Bytes body) {
   auto pending = std::make_unique<Pending>();
   net::HttpRequest request;
+  request.method = method;
+  request.method_text = net::method_name(method);
+  request.body = std::move(body);
   request.target = target;
   pending->call = client_->send(std::move(request),
                                 {.to = server_->endpoints()[0], .deadline = loop.now() + seconds(60), .keep_alive = false},
@@ -299,6 +302,7 @@ void ApiFixture::serve_all() {
     return Result<Bytes>(encode(next_result));
   });
   serve<model::BarrierRequest>(model::kBarrierPath, [this](const model::BarrierRequest&) {
+    ++barriers;
     model::BarrierResponse response;
     response.index = barrier_index != 0 ? barrier_index : catalog.index();
     return Result<Bytes>(encode(response));

@@ -54,7 +54,8 @@ class ApiFixture {
     Result<net::HttpResponse> response = error(Code::Internal, "not answered");
     std::unique_ptr<net::Http1Call> call;
   };
-  std::unique_ptr<Pending> start(const std::string& target);
+  std::unique_ptr<Pending> start(const std::string& target) { return start(net::HttpMethod::Get, target, {}); }
+  std::unique_ptr<Pending> start(net::HttpMethod method, const std::string& target, Bytes body);
   bool wait(std::function<bool()> done) { return loop.run_until(std::move(done), seconds(20)); }
 
   // Changes of the catalog; visible with the next publish().
@@ -97,6 +98,7 @@ class ApiFixture {
   model::KvReadResponse kv_answer;
   std::vector<model::Session> sessions;        // that may be renewed
   std::uint64_t barrier_index = 0;       // 0: the catalog's
+  std::size_t barriers = 0;              // that the servers got
   std::vector<Bytes> saved;              // pieces of the state that servers save
   Status save_ends;                      // how that stream ends
   model::TransferRequest transfer;       // the last one

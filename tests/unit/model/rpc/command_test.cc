@@ -71,6 +71,7 @@ constexpr KnownKind kKnownKinds[] = {
     {120, "silence-put", 120, "SilencePut", 5},
     {121, "silence-delete", 121, "SilenceDelete", 5},
     {130, "member-services", 130, "MemberServices", 6},
+    {140, "intention-batch", 140, "IntentionBatch", 6},
 };
 
 // Part of the released layout, which can hold any combination of bodies.

@@ -94,6 +94,7 @@ TEST_CASE("what an agent may write, by default action and token") {
       {"a key", model::make_command(kv_command(model::KvOp::Set, "k")), false, true, true},
       {"an intention", model::make_command(model::IntentionUpsertCommand{}), false, true, true},
       {"deleting an intention", model::make_command(model::IntentionDeleteCommand{}), false, true, true},
+      {"a batch of intentions", model::make_command(model::IntentionBatchCommand{}), false, true, true},
       {"a grant", model::make_command(model::GrantPutCommand{}), false, true, true},
       {"a configuration entry", model::make_command(model::ConfigPutCommand{}), false, true, true},
       {"deleting a configuration entry", model::make_command(model::ConfigDeleteCommand{}), false, true, true},

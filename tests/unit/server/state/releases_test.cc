@@ -51,7 +51,10 @@ std::string fingerprint(const Lines& lines) {
 
 // Fields and enum values of the next level whose rows cannot state it, such as "CommandKind.130". List one
 // only after level_of() handles it.
-Lines unreleased_rows() { return {"Command.130", "CommandKind.130", "Intention.16"}; }
+Lines unreleased_rows() {
+  return {"Command.130",     "CommandKind.130", "Intention.16",      "Command.140",
+          "CommandKind.140", "Intention.17",    "QueryPutCommand.38"};
+}
 
 void describe_released(const MessageTable& table, Lines& lines) {
   const auto add = [&lines](const std::string& id, std::string_view details) {

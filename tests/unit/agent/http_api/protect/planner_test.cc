@@ -3,11 +3,13 @@
 
 #include <fmt/ranges.h>
 
+#include "agent/http_api/mesh/intention_batches.h"
 #include "agent/http_api/protect/service_rules.h"
 #include "base/schema/message_json.h"
 #include "model/policy/intention_check.h"
 #include "net/url.h"
 #include "server/rpc/policy_change.h"
+#include "server/rpc/validate.h"
 #include "server/state/agent_levels.h"
 #include "tests/test.h"
 #include "tests/unit/server/command_maker.h"
@@ -95,21 +97,22 @@ struct Site : server::Applier {
     return std::move(*planned);
   }
 
+  model::CommandResult send(const model::PlannedRequest& request) {
+    const auto query = net::QueryParameters::parse(request.path.substr(request.path.find('?') + 1)).value();
+    auto batch = intention_batch_from(parse_json(request.body).value(), "db").value();
+    batch.cas = std::stoull(std::string(query.get("cas").value()));
+    model::Command command = model::make_command(std::move(batch));
+    REQUIRE(server::validate(command).ok());
+    REQUIRE(server::prepare_rule(state(), command).ok());
+    return run(command);
+  }
+
   // Makes the changes, and has the host follow them.
   model::ServicePlan step(const ProtectRequest& request = {}) {
     model::ServicePlan planned = plan(request);
     REQUIRE_EQ(planned.blockers, Lines());
-    for (const model::PlannedChange& change : planned.changes) {
-      const auto query = net::QueryParameters::parse(change.path.substr(change.path.find('?') + 1)).value();
-      std::optional<std::uint64_t> cas;
-      if (query.has("cas")) cas = std::stoull(std::string(*query.get("cas")));
-      if (change.method == "PUT") {
-        REQUIRE(write(from_json<model::Intention>(parse_json(change.body).value()).value(), cas).ok());
-      } else {
-        REQUIRE(run(model::IntentionDeleteCommand{
-                        .source = std::string(*query.get("source")), .destination = "db", .cas = cas})
-                    .applied);
-      }
+    if (planned.request) {
+      REQUIRE(send(*planned.request).applied);
       after_each_change();
     }
     model::HostPorts& host = record.ports.front();
@@ -367,6 +370,14 @@ TEST_CASE("a protection is valid only for every caller of one service, with vali
   EXPECT_FALSE(site.write({.source = "*", .destination = "db", .protection = misspelled}).ok());
   const model::IntentionUpsertCommand command{.intention = {.protection = observed}};
   EXPECT_EQ(model::make_command(command).level, model::kProtectionLevel);
+}
+
+TEST_CASE("a step writes nothing if any rule of the service has changed since its plan") {
+  Site site;
+  const model::ServicePlan planned = site.plan();
+  site.rule("jobs", "db", IntentionAction::Deny);
+  EXPECT_FALSE(site.send(planned.request.value()).applied);
+  EXPECT_EQ(site.rules(), Rules{"deny jobs db"});
 }
 
 void add_random_rules(Site& site, Rng& rng) {

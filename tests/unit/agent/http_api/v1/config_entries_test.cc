@@ -52,7 +52,7 @@ TEST_CASE("other kinds than there are: what to use instead") {
   EXPECT(at.commands.empty());
 }
 
-TEST_CASE("an entry of service-intentions is the rules of one destination: written one by one, those left out end") {
+TEST_CASE("with older servers, the rules of a service-intentions entry are written one by one, and those left out end") {
   ApiFixture at;
   at.next_result.applied = true;
   at.put_intention("old", "db", model::IntentionAction::Allow);

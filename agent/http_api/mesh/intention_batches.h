@@ -1,0 +1,26 @@
+// Writes of several intentions of one destination in one command. API loop.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "agent/http_api/call.h"
+#include "model/plan/intention_requests.h"
+
+namespace mesh::agent {
+
+// Reads the body of PUT /v1/mesh/intentions. Errors: Invalid.
+[[nodiscard]] Result<model::IntentionBatchCommand> intention_batch_from(const JsonValue& body,
+                                                                        const std::string& destination);
+
+// model::check_atomic() for every cluster that the call's command passes.
+[[nodiscard]] Status check_atomic(const Call& call, const model::IntentionBatchCommand& batch);
+
+// The request that writes the batch. Errors: those of model::check_atomic() and model::request_for().
+[[nodiscard]] Result<model::PlannedRequest> planned_request(const model::Catalog& catalog,
+                                                            const model::IntentionBatchCommand& batch);
+
+// Combines upserts and deletions of intentions. REQUIRES at least one, all for the same destination.
+[[nodiscard]] model::IntentionBatchCommand batch_of(const std::vector<model::Command>& commands);
+
+}  // namespace mesh::agent

@@ -1,0 +1,105 @@
+#include "cli/policy/intention_writer.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "cli/commands/policy.h"
+#include "model/plan/intention_requests.h"
+#include "model/plan/policy_file.h"
+#include "model/policy/service_intentions.h"
+
+namespace mesh::cli {
+namespace {
+
+constexpr int kIntentionEditAttempts = 8;
+
+model::Intention deleted_pair(const model::IntentionDeleteCommand& deletion) {
+  return {.source = deletion.source, .destination = deletion.destination};
+}
+
+}  // namespace
+
+Result<EntryIndexes> entry_indexes(Client& client, const std::set<std::string>& destinations) {
+  EntryIndexes indexes;
+  if (destinations.empty()) return indexes;
+  for (const std::string& destination : destinations) indexes[destination] = 0;
+  MESH_TRY(entries, entries_of(client, {std::string(model::kServiceIntentions)}));
+  for (const JsonValue& entry : entries)
+    if (const auto wanted = indexes.find(entry.string_at("Name")); wanted != indexes.end())
+      wanted->second = entry.unsigned_at("ModifyIndex");
+  return indexes;
+}
+
+IntentionWriter::IntentionWriter(Client& client, std::span<const model::Intention> stored,
+                                 EntryIndexes indexes)
+    : client_(client), stored_(stored), indexes_(std::move(indexes)) {}
+
+Status IntentionWriter::write(std::span<const model::Intention> rules,
+                              std::span<const model::Intention> deleted) {
+  std::map<std::string, std::uint64_t, model::NameLess> seen;
+  for (const model::Intention& rule : stored_) seen[pair_name(rule)] = rule.modify_index;
+  std::vector<model::IntentionUpsertCommand> writes;
+  for (const model::Intention& rule : rules)
+    writes.push_back({.intention = rule, .cas = seen[pair_name(rule)]});
+  std::vector<model::IntentionDeleteCommand> deletions;
+  for (const model::Intention& rule : deleted)
+    deletions.push_back({.source = rule.source, .destination = rule.destination});
+  for (model::IntentionBatchCommand& batch : model::batch_by_destination(writes, deletions)) {
+    if (const auto index = indexes_.extract(batch.destination)) batch.cas = index.mapped();
+    MESH_TRY_STATUS(write_batch(batch));
+  }
+  return {};
+}
+
+bool IntentionWriter::is_done(const model::Intention& rule) const { return done_.contains(pair_name(rule)); }
+
+Status IntentionWriter::write_batch(const model::IntentionBatchCommand& batch) {
+  const auto request = model::request_for(batch, url_escape(batch.destination));
+  if (!request.ok()) return write_singly(batch);
+  const auto response = client_.call(net::HttpMethod::Put, request->path, request->body);
+  if (!response.ok()) {
+    const bool older_agent = client_.last_status() == 404;
+    if (older_agent || response.error().cause == ErrorCause::NoAtomicWrite) return write_singly(batch);
+    return Status(response.error()).context("while writing the intentions of {}", batch.destination);
+  }
+  if (!response->body.starts_with("true"))
+    return error(Code::Conflict, "{}/{} was modified concurrently; review it again with --diff",
+                 model::kServiceIntentions, batch.destination);
+  for (const model::IntentionUpsertCommand& one : batch.writes) done_.insert(pair_name(one.intention));
+  for (const model::IntentionDeleteCommand& one : batch.deletions) done_.insert(pair_name(deleted_pair(one)));
+  return {};
+}
+
+Status IntentionWriter::write_singly(const model::IntentionBatchCommand& batch) {
+  for (const model::IntentionUpsertCommand& one : batch.writes) {
+    MESH_TRY_STATUS(write_intention(client_, one.intention));
+    done_.insert(pair_name(one.intention));
+  }
+  for (const model::IntentionDeleteCommand& one : batch.deletions) {
+    MESH_TRY_STATUS(delete_stored_intention(client_, deleted_pair(one)));
+    done_.insert(pair_name(deleted_pair(one)));
+  }
+  return {};
+}
+
+Status edit_intention(Client& client, const std::string& source, const std::string& destination,
+                      EditIntention edit) {
+  const std::string path = fmt::format("/v1/connect/intentions/exact?source={}&destination={}",
+                                       url_escape(source), url_escape(destination));
+  for (int attempt = 0; attempt < kIntentionEditAttempts; ++attempt) {
+    std::optional<model::Intention> stored;
+    if (const auto json = client.get_json(path); json.ok()) {
+      MESH_TRY(rule, read_intention(*json));
+      stored = std::move(rule);
+    } else if (json.error().code != Code::NotFound && json.error().code != Code::Denied) {
+      return json.error();  // the write reports a denial, with the permission that it needs
+    }
+    MESH_TRY(body, edit(stored ? &*stored : nullptr));
+    MESH_TRY(response, put_if_unchanged(client, path, stored ? stored->modify_index : 0, body));
+    if (!response.body.starts_with("false")) return {};
+  }
+  return error(Code::Conflict, "{} -> {} keeps changing concurrently; retry later", source, destination);
+}
+
+}  // namespace mesh::cli
