@@ -192,7 +192,7 @@ class WatchersAndLocks(Servers):
         self.hosts = [MeshHost(host, programs) for host in network.hosts]
         *self.servers, self.agent = self.hosts
         self.options, self.rng = options, random.Random(options.seed)
-        self.history = History("", 1)
+        self.history = History()
         self.watchers, self.writers, self.contenders = [], [], []
 
     def steps(self):

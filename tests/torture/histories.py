@@ -5,16 +5,16 @@ import subprocess
 
 from clients import Client, History
 from harness import expect
+import registers
 import strikes
 
-KEYS = 5
 CLIENTS_PER_HOST = 3
 
 
 def histories(torture, rng):
     """Clients at every host's agent, servers among them, while a server is killed, one is paused and one is cut off."""
     cluster = torture.cluster
-    history = History(f"histories/{len(torture.books):04d}/", KEYS)
+    history = History(registers.of_every_kind(f"round-{len(torture.books)}"))
     clients = [Client(number, cluster.socket(cluster.hosts[number % len(cluster.hosts)]), history, rng.random())
                for number in range(CLIENTS_PER_HOST * len(cluster.hosts))]
     done = []
@@ -36,7 +36,7 @@ def judged(torture, history):
     path = torture.cluster.network.hosts[0].path(f"history-{len(torture.books):04d}.log")  # kept with the logs of a failure
     history.save(path)
     status, verdict = judge(torture, path)
-    expect(status == 0, f"what clients saw has no order: {verdict}\n      history: {os.path.basename(path)}")
+    expect(status == 0, f"what clients saw has no order: {verdict}\n      history: {os.path.basename(path)}\n      keys: {history.legend()}")
     stale = history.stale_read()
     expect(stale, "no key was written twice: nothing was tried")
     planted = f"{path}.planted"
