@@ -61,7 +61,7 @@ class Invocation {
   void set_exit(Exit exit) { exit_ = exit; }
   [[nodiscard]] Exit exit() const { return exit_; }
   // Overrides the exit status that the command's error code would select.
-  void set_failure_exit(Exit status) { failure_exit_ = status; }
+  void set_failure_exit(std::optional<Exit> status) { failure_exit_ = status; }
   [[nodiscard]] Exit failure_exit(Code code) const { return failure_exit_.value_or(exit_of(code)); }
 
  private:

@@ -202,7 +202,8 @@ Status claim_identity(Invocation& run) {
 JsonValue warn_of_opening_ports(Invocation& run, Client& client) {
   const auto preview = run_host_verb(run, "leave", {}, {"--dry-run"});
   if (!preview.ok()) {
-    print_warnings({"any ports that meshd has closed open when this host leaves, and they cannot be listed: " + preview.error().message});
+    run.set_failure_exit(std::nullopt);  // the command continues, and a later failure has its own status
+    print_warnings({"leaving opens any ports that meshd has closed; cannot list them: " + preview.error().message});
     return {};
   }
   const JsonValue& ports = preview->at("ClosedPorts");
