@@ -13,6 +13,7 @@ class Incident(NamedTuple):
     seconds: int = 30  # within which the cause should be named
     clears: int = 240  # seconds within which the list must be empty after the repair
     cut_off: str = ""  # the letter of a host that may lose its server, so that commands must run there
+    afterwards: tuple = ()  # commands that must be printed once the earlier ones have removed the cause
 
 
 def splits(**weights):
@@ -112,7 +113,7 @@ INCIDENTS = [
              lambda mesh: mesh.configure("service-resolver", "postgres", Redirect={"Service": "pgbouncer"}),
              [["service-resolver", "postgres"]], "orders web"),
     Incident("an intention denies an HTTP call", lambda mesh: mesh.deny("orders", "payments"),
-             [["orders", "payments", "intention"]], "orders web"),
+             [["orders", "payments", "intention"]], "orders web", afterwards=("rollout",)),
     Incident("the intention of a TCP call is deleted",
              lambda mesh: mesh.deny("catalog", "redis", delete=True),
              [["catalog", "redis", "intention"]], "catalog web"),

@@ -39,7 +39,8 @@ def every_command_is_required():
     """Compares the commands in the finder's sources with those that the incidents require."""
     sources = "".join(path.read_text() for path in Path(HERE, "../../server/problems").glob("*.cc"))
     verbs = set(re.findall(r'command_action\([^;]*?\."[^;"]*"([a-z][a-z -]*)"', sources))
-    required = [command for incident in INCIDENTS + WIDE_INCIDENTS for command in incident.commands]
+    required = [command for incident in INCIDENTS + WIDE_INCIDENTS
+                for command in incident.commands + incident.afterwards]
     missing = [verb for verb in verbs if not any(command.startswith(verb) for command in required)]
     expect(len(verbs) > 10 and not missing, f"no incident requires {missing} of {verbs}")
     return f"{len(verbs)} commands"
@@ -118,6 +119,11 @@ class Investigation:
             listing = self.mesh.shell("meshctl problems", 30)[1]
             expect(problems[0].get("Service", "") in listing, f"meshctl shows something else: {listing}")
             self.run_commands(problems[:len(incident.causes)], incident)
+            for command in incident.afterwards:
+                wait_until(f"`meshctl {command}` is advised",
+                           lambda: f"meshctl {command}" in self.mesh.shell("meshctl problems", 30)[1])
+                status, output = self.mesh.shell(f"meshctl {command}", 60)
+                expect(status in COMMAND_STATUSES, f"`{command}` ended with {status}: {output}")
         finally:
             self.mesh.repair()
             self.repaired = time.monotonic()
