@@ -15,7 +15,6 @@
 
 #include "agent/callers/host_view.h"
 #include "agent/doctor/client_ip.h"
-#include "agent/doctor/conntrack.h"
 #include "agent/doctor/findings.h"
 #include "agent/doctor/name_list.h"
 #include "base/clock.h"
@@ -189,7 +188,6 @@ doctor::Findings look_at_host(DoctorFacts& facts) {
   if (facts.data_dir) look_at_data_dir(*facts.data_dir);
   if (facts.snapshots && skips("snapshots", look_at_snapshots(*facts.snapshots))) facts.snapshots.reset();
   if (facts.dns && skips("dns", ask_resolver(*facts.dns))) facts.dns.reset();
-  if (facts.steering) doctor::append(skipped, doctor::conntrack_findings());
   return skipped;
 }
 
