@@ -68,7 +68,7 @@ Finding of_servers(const ServersFact& servers, bool expired_server) {
   // The leader is forgotten well before then, unless a server still responds.
   if (servers.failure && !servers.leader.empty() && servers.age.value_or(Duration::max()) > kCatalogAgeWarning)
     return fault(std::move(place), fmt::format("a server is reachable, but does not send the catalog: {}; {}", servers.failure->message, age),
-                 "run 'meshctl doctor' on that server, and check its log");
+                 "run 'meshctl doctor' on that server, and check its log; if it is the only server and was reverted to an older copy, stop it and run 'meshctl cluster recover'");
   if (!servers.connected)
     return fault(std::move(place), fmt::format("no server is reachable ({}); {}", servers.link, age),
                  "run 'systemctl start meshd-server' on the servers, or open their RPC port to this host; meanwhile DNS and traffic work for the services that this agent has cached");

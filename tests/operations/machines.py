@@ -80,6 +80,16 @@ def take_image(node):
     node.image = Image(path, node.registrations.saved(), positions, node.site.ledger.saved())
 
 
+def recover(server):
+    """Agents do not follow the only server back in time, until the operator runs this as documented."""
+    if server.troubles:
+        return False
+    server.end_daemon(signal.SIGTERM)
+    outcome, _ = server.command("cluster", "recover", "--yes", "--no-start", *server.place)
+    server.await_api()
+    return outcome is Outcome.ACKNOWLEDGED
+
+
 def restore_image(node):
     image, site = node.image, node.site
     node.empty("data")
@@ -91,6 +101,7 @@ def restore_image(node):
         timeline.oldest = position
     if site.servers == [node]:
         site.rewind(image.ledger)
+        site.world.unfinished[f"the recovery of {node.name}"] = lambda: recover(node)
 
 
 def others_have_everything(node):
