@@ -14,7 +14,7 @@ from pathlib import Path
 
 from control_groups import own_group
 from harness import Failed, expect, waiter
-from manager import Adopted, become_subreaper
+from manager import Adopted, Manager, become_subreaper
 from mesh import Capture, MeshHost, run_steps
 
 eventually = waiter(60, tolerate=(Failed,))
@@ -70,11 +70,12 @@ class UdpRestart:
     def __init__(self, network, programs, cgroup):
         self.network, self.cgroup = network, cgroup
         self.hosts = self.a, self.b = [MeshHost(host, programs) for host in network.hosts]
+        self.managers = []
         self.seen, self.received = Path(self.b.host.path("seen")), Path(self.a.host.path("received"))
 
     def steps(self):
-        return [self.start, self.restarts, self.destination_crashes, self.source_crashes,
-                *([self.destination_stays_down] if "stopped" in sys.argv[2:] else [])]
+        return [self.start, self.plain_restarts, self.graceful_restarts, self.destination_crashes,
+                self.source_crashes, *([self.destination_stays_down] if "stopped" in sys.argv[2:] else [])]
 
     def start(self):
         self.b.add_service_file("udp", json.dumps({"services": [
@@ -100,6 +101,7 @@ class UdpRestart:
 
     def start_host(self, host, verb):
         host.start_steer("--cgroup-dir", self.cgroup)
+        self.managers.append(Manager(host))
         host.start_daemon(verb)
 
     def numbers(self):
@@ -122,21 +124,30 @@ class UdpRestart:
         expect(shown == {self.a.host.address}, f"the server saw {shown}")
         expect(b"secret-" not in self.wire.data, "a payload crossed the network unencrypted")
 
-    def restarts(self):
+    def plain_restarts(self):
+        for manager in self.managers:
+            manager.replace()
+            self.expect_no_loss()
+
+    def graceful_restarts(self):
         replaced = []
         for host in self.hosts:
             replaced.append(host.daemon.process)
-            host.daemon.process = Adopted(host.ctl_json("restart", timeout=120)["Main"]["PID"],
-                                          replaced[-1].stdout)
+            host.daemon.process = Adopted(host.ctl_json("restart")["Main"]["PID"], replaced[-1].stdout)
         eventually("the old processes exit", lambda: all(old.poll() is not None for old in replaced))
+        self.expect_no_loss()
+
+    def expect_no_loss(self):
         self.expect_flows()
         for key, numbers in self.numbers().items():
             lost = set(range(min(numbers), max(numbers) - 5)) - numbers
             expect(not lost, f"{key} lost {sorted(lost)}")
 
     def crash(self, host):
+        """The next process gets no descriptor."""
         host.daemon.allow_exit(-signal.SIGKILL)
         host.kill()
+        self.managers[self.hosts.index(host)].drop()
         host.start_daemon(host.verb)
 
     def destination_crashes(self):
