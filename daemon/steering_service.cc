@@ -112,7 +112,10 @@ agent::UdpSenderFact SteeringService::udp_sender_fact() const {
   if (!egress().udp_drops_recent) return {};
   const steer::UdpDrops& drops = egress().udp_drops;
   const std::string& failure = state().answer.senders_failure;
-  return {.refused = failure.empty() ? drops.foreign : drops.refused, .lost = drops.lost, .failure = failure};
+  return {.refused = failure.empty() ? drops.foreign : drops.refused,
+          .lost = drops.lost,
+          .failure = failure,
+          .misdirected = drops.misdirected};
 }
 
 void SteeringService::end_helper_wait() {
