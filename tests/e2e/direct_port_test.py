@@ -36,7 +36,7 @@ http.server.ThreadingHTTPServer(("127.0.0.1", 8080), Handler).serve_forever()
 """
 OCCUPY = f"import signal, socket; held = socket.create_server(('', {API_PORT})); signal.pause()"
 # Of a server that enables no optional feature. A trailing number is omitted.
-THREADS = {"traffic", "traffic-disk",
+THREADS = {"traffic", "traffic-disk", "flows",
            "meshd-server", "api", "proxy", "mesh-tls", "rpc-tls", "cpu", "blocking", "log", "raft",
            "raft-log", "raft-tables", "rocksdb:low", "rocksdb:high"}
 LISTENERS = {"agent.sock", "main.sock", "8300", "8301", "8303", "8500", "8600"}
