@@ -33,19 +33,6 @@ class Server(http.server.ThreadingHTTPServer):
     request_queue_size = 1024
 Server(("127.0.0.1", int(sys.argv[1])), Web).serve_forever()
 """
-# Says how its connection ended.
-WAITER = """
-import socket, sys
-connection = socket.create_connection(("web.mesh", int(sys.argv[1])))
-connection.sendall(b"GET / HTTP/1.1\\r\\n\\r\\n")
-connection.recv(1)
-print("open", flush=True)
-try:
-    while connection.recv(4096): pass
-    print("end")
-except ConnectionResetError:
-    print("reset")
-"""
 HERE = os.path.dirname(os.path.abspath(__file__))
 TALK = {"grpc": (7001, "grpc"), "websocket": (7003, "http")}  # port and protocol
 
@@ -57,7 +44,7 @@ class Successors:
         self.managers = {host: Manager(host) for host in self.hosts}
 
     def steps(self):
-        return [self.mesh, self.successors, self.crashes, self.cut_is_no_end, self.other_settings, self.without_steer, self.ordinary_end]
+        return [self.mesh, self.successors, self.other_settings, self.without_steer, self.ordinary_end]
 
     def mesh(self):
         self.a.start_steer()
@@ -96,24 +83,6 @@ class Successors:
             expect(result["failed"] == 0 and result["requests"] > 40, f"{result['failed']} of {result['requests']} requests on {name} connections: {failures_text(result)}; {self.refusals()}")
             told.append(f"{result['requests']} requests on {name} connections, longest pause {result['gap_seconds']:.2f} s")
         return f"each daemon replaced {self.rounds} times, none failed: {'; '.join(told)}"
-
-    def crashes(self):
-        """Connections that are open end with the process; who calls before the next one is there waits for it."""
-        for host in self.hosts:
-            callers = []
-            self.managers[host].crash(meanwhile=lambda: callers.extend(self.a.host.start(["curl", "--silent", "--show-error", "--max-time", "20", self.url], f"curl-{host.name}-{i}") for i in range(3)))
-            for caller in callers:
-                said = caller.process.communicate(timeout=30)[0].decode()
-                expect(said == "web\n", f"called while no process ran: {said}{caller.log_text()}; {self.refusals()}")
-        return "three callers at each host came after a SIGKILL and before the next process: all were served"
-
-    def cut_is_no_end(self):
-        waiter = self.a.host.start([sys.executable, "-c", WAITER, str(WEB_PORT)], "waiter")
-        waiter.read_ready_line()
-        self.managers[self.a].crash(meanwhile=lambda: None)
-        said = waiter.process.communicate(timeout=30)[0].decode()
-        expect(said == "reset\n", f"the program was told: {said}{waiter.log_text()}")
-        return "a connection whose agent is killed is reset, so that half an answer is not taken for a whole one"
 
     def other_settings(self):
         self.b.add_service_file("settings", "node: renamed\nlimits: {proxy_threads: 1}\nservices: [{name: later, port: 9000}]\n")

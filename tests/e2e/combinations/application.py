@@ -33,9 +33,9 @@ class Application(asyncio.DatagramProtocol):
         self.tasks.add(task := asyncio.create_task(coroutine))
         task.add_done_callback(self.tasks.discard)
 
-    async def respond(self, data):
+    async def respond(self, data, flow_port=None):
         message = Message.parse(data)
-        record(self.journal, "arrived", message, time.monotonic(), self.host, self.kind.name)
+        record(self.journal, "arrived", message, time.monotonic(), self.host, self.kind.name, flow_port)
         if message.habit == "slow":
             await asyncio.sleep(SLOW_SECONDS)
         return reply_to(message)
@@ -107,7 +107,7 @@ class Application(asyncio.DatagramProtocol):
 
     async def serve_datagram(self, data, sender):
         """UDP has no close, so like a CoAP or SIP server it keeps sending to the clients that it knows."""
-        self.transport.sendto(await self.respond(data), sender)
+        self.transport.sendto(await self.respond(data, sender[1]), sender)
         message = Message.parse(data)
         if (key := (sender, message.opened)) in self.subscribers:
             return

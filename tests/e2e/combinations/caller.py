@@ -222,8 +222,7 @@ async def main(journal, name, folder, address_file, *kinds):
     caller = CALLERS[name]
     # Lookups wait while the agent is down, each in a thread.
     asyncio.get_running_loop().set_default_executor(concurrent.futures.ThreadPoolExecutor(64))
-    traffic = [Traffic(int(journal), caller, folder, Path(address_file), KINDS[kind])
-               for kind in kinds if caller.sends(KINDS[kind])]
+    traffic = [Traffic(int(journal), caller, folder, Path(address_file), KINDS[kind]) for kind in kinds]
     print("ready", flush=True)
     await asyncio.gather(*(one.run(habit) for one in traffic for habit in caller.habits))
 

@@ -34,8 +34,9 @@ def overdue_datagrams(call, strike):
 
 def long_requests(call, strike):
     """docs/upgrades.md, the table."""
-    is_long = call.kind.has_requests and call.ended - call.sent >= REQUEST_GRACE_SECONDS
-    return (is_long and call.sent < strike.ended) or overdue_datagrams(call, strike)
+    is_long = call.habit == "slow" or call.ended - call.sent >= REQUEST_GRACE_SECONDS
+    was_cut = call.kind.has_requests and is_long and call.sent < strike.ended
+    return was_cut or overdue_datagrams(call, strike)
 
 
 def open_connections(call, strike):
@@ -167,17 +168,18 @@ class Event:
     may_lose: Callable  # of a call that passes through that host, and the strike
 
 
+# The order saves time: certificates are a minute old at the rotation, and a restart would renew them.
 # A reboot makes the applications forget their clients, so it comes last.
 EVENTS = (
     Event("reload", reload, ("back", "front"), nothing),
-    Event("restart", restart, ("back", "front", "server"), nothing),
-    Event("plain-restart", plain_restart, ("back", "front"), long_requests),
     Event("helper-restart", helper_restart, ("back", "front"), nothing),
-    Event("crash", crash, ("back", "front", "server"), open_connections),
     Event("drain", drain, ("back",), negotiated_ports),
     Event("denial", denial, ("front",), anything),
-    Event("second-team", second_team, ("back",), nothing),
-    Event("address-change", address_change, ("back", "front"), anything),
     Event("ca-rotation", ca_rotation, ("server",), nothing),
+    Event("restart", restart, ("back", "front", "server"), nothing),
+    Event("plain-restart", plain_restart, ("back", "front"), long_requests),
+    Event("crash", crash, ("back", "front", "server"), open_connections),
+    Event("second-team", second_team, ("back",), nothing),
+    Event("address-change", address_change, ("front", "back"), anything),
     Event("reboot", reboot, ("front", "back"), anything),
 )

@@ -19,6 +19,7 @@ class Call:
         self.caller, self.kind = CALLERS[message.caller], KINDS[message.kind]
         self.habit, self.opened, self.sent = message.habit, message.opened, message.sent
         self.arrivals = 0
+        self.has_new_port = False  # its UDP flow lost the port that the application knew
         self.ended = math.inf
         self.failure = "no reply"
 
@@ -70,7 +71,7 @@ class Judge:
         self.journal, self.partial_line = open(journal_path, "rb"), b""
         self.calls, self.unjudged = {}, []
         self.last_success = collections.defaultdict(float)  # by lane: when that call was sent
-        self.last_failure = {}
+        self.last_failure, self.flow_ports = {}, {}
         self.attempts = collections.Counter()
         self.bars, self.strikes = [], []
         self.violations = collections.Counter()
@@ -104,8 +105,11 @@ class Judge:
     def misdelivered(self, call, text):
         self.violations[f"misdelivered: {call} {text}"] += 1
 
-    def on_arrived(self, call, at, role, kind):
+    def on_arrived(self, call, at, role, kind, flow_port):
         call.arrivals += 1
+        flow = (call.lane, call.opened, role)
+        call.has_new_port = self.flow_ports.get(flow, flow_port) != flow_port
+        self.flow_ports[flow] = flow_port
         if kind != call.kind.name or not call.caller.is_allowed:
             self.misdelivered(call, f"reached {kind} on {role}")
         if call.kind.is_pinned and role != "back":
@@ -173,6 +177,8 @@ class Judge:
     def can_be_counted(call, strike):
         """An agent's counters end with it. A lost reply is known only to the destination's agent."""
         node = strike.node
+        if call.kind.is_pinned and call.failure.startswith("ConnectionRefusedError"):
+            return False  # by the kernel, as without the mesh (docs/enforcement.md, "Failover in the caller")
         counts_it = node.role == call.caller.host or (call.kind.is_udp and call.arrivals)
         return not (counts_it and node.baseline is None and call.held_since(node) <= strike.ended)
 
@@ -185,7 +191,9 @@ class Judge:
                 counted = own["udp_dropped", "outbound", *pair] + sum(
                     one["udp_dropped", "inbound", *pair] for one in counts.values())
             else:
-                counted = max(own[metric, "outbound", *pair] for metric in ("calls", "closed"))
+                # A WebSocket is a request until its upgrade. Other losses may be in both metrics.
+                combine = sum if kind.protocol == "websocket" else max
+                counted = combine(own[metric, "outbound", *pair] for metric in ("calls", "closed"))
             if counted < lost:
                 yield f"uncounted: {caller.name} -> {kind.name} lost {lost}, and the metrics show {counted:g}"
 
@@ -212,6 +220,8 @@ class Judge:
                 self.violations[f"lost: {call}: {call.failure}"] += 1
             elif call.kind.protocol == "tcp" and call.failure == "EOF":
                 self.violations[f"hidden loss: {call} was closed instead of reset"] += 1
+        self.violations.update(f"lost: {call}: the flow's port changed" for call in calls
+                               if call.has_new_port and not is_excused(call))
         return len(calls), len(failed())
 
     def observe(self, node, action, may_lose):

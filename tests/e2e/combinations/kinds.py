@@ -28,6 +28,11 @@ class Kind:
         return range(first, first + RANGE_PORTS) if self.listens == "range" else range(0)
 
     @property
+    def user(self):
+        """One process serves most kinds, but a range needs a process rule that no other service has."""
+        return self.port if self.range else APPLICATION_USER
+
+    @property
     def is_udp(self):
         return self.protocol == "udp"
 
@@ -47,7 +52,7 @@ class Kind:
         return f"{folder}/to-{self.name}.sock"
 
     def definition(self, folder):
-        service = {"name": self.service, "process": {"user": str(APPLICATION_USER)}, "exposure": "mesh"}
+        service = {"name": self.service, "process": {"user": str(self.user)}, "exposure": "mesh"}
         if self.is_udp:
             service["udp_ports"] = [self.port]
         else:

@@ -75,23 +75,24 @@ class Node(LifecycleHost):
                 self.host.run([self.programs.meshctl, "capture", "on", f"user:{caller.user}",
                                *self.steer_place, "--cgroup-dir", self.lab.cgroup])
 
-    def start_workload(self, module, name, user, *words):
+    def start_workload(self, module, name, user, kinds, *words):
         lab = self.lab
         command = ["env", f"PYTHONPATH={E2E}", "RES_OPTIONS=timeout:30", "/usr/bin/python3", "-m",
                    f"combinations.{module}", str(lab.journal), name, self.sockets, *words,
-                   *(kind.name for kind in lab.kinds)]
-        self.workloads.append(
-            self.host.start(command, name, user, stop_signal=signal.SIGKILL, pass_fds=[lab.journal]))
+                   *(kind.name for kind in kinds)]
+        self.workloads.append(self.host.start(command, f"{module}-{user}", user, stop_signal=signal.SIGKILL,
+                                              pass_fds=[lab.journal]))
         self.workloads[-1].read_ready_line(30)
 
     def start_applications(self):
-        if self.has_applications:
-            self.start_workload("application", self.role, APPLICATION_USER)
+        for user in {kind.user for kind in self.lab.kinds if self.has_applications}:
+            kinds = [kind for kind in self.lab.kinds if kind.user == user]
+            self.start_workload("application", self.role, user, kinds)
 
     def start_callers(self):
         for caller in self.callers:
-            if any(map(caller.sends, self.lab.kinds)):
-                self.start_workload("caller", caller.name, caller.user, self.lab.address_file)
+            if kinds := list(filter(caller.sends, self.lab.kinds)):
+                self.start_workload("caller", caller.name, caller.user, kinds, self.lab.address_file)
 
     def check_workloads(self):
         for workload in self.workloads:
