@@ -24,7 +24,10 @@ ResolverSenders::Sender ResolverSenders::identify(std::span<const net::Address> 
     const auto server = sockets_->sender_of({resolver, {resolver.ip, 1}});
     if (!server.ok() && server.error().code != Code::NotFound) return Sender::MaybeResolver;
     if (!server.ok() || server->cgroup_id != sender->cgroup_id) continue;
-    if (sender->cgroup_id != own_cgroup_ || sender->uid != 0U) return Sender::MaybeResolver;
+    const bool separate = sender->cgroup_id != own_cgroup_;
+    const bool unprivileged = sender->uid != 0U;
+    if (separate && unprivileged) return Sender::Resolver;
+    if (separate || unprivileged) return Sender::MaybeResolver;
     verdict = Sender::ProbablyOther;
   }
   return verdict;

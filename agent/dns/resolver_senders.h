@@ -22,6 +22,7 @@ class ResolverSenders {
     // rarely the resolver, because resolvers drop their privileges.
     ProbablyOther,
     MaybeResolver,  // also if the kernel does not tell
+    Resolver,       // an unprivileged process in the resolver's separate cgroup
   };
 
   // `client` has sent a query to this host's 127.128.0.53.

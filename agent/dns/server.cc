@@ -14,6 +14,7 @@
 #include "net/socket/kept_sockets.h"
 #include "net/loop/loop.h"
 #include "net/mesh_range.h"
+#include "net/host/own_address.h"
 #include "net/host/resolv_conf.h"
 #include "net/socket/tcp.h"
 #include "net/socket/udp.h"
@@ -250,11 +251,11 @@ Step Server::resolve_packet(ByteView packet, Origin& origin, bool may_wait) {
   Outcome outcome = respond();
   const bool from_host = origin.steered && origin.address.ip.is_loopback() && origin.forwarder == nullptr;
   if (from_host && local_forwarder_ != nullptr) {
-    // Without the agent, this client would have queried the local resolver.
-    if (needs_site(outcome, reply_) && !may_be_local_resolver(packet, origin)) {
+    const Upstream upstream = needs_site(outcome, reply_) ? upstream_of(packet, origin) : Upstream::None;
+    if (upstream == Upstream::LocalResolver) {
       origin.forwarder = local_forwarder_;
       outcome = respond();
-    } else if (outcome.step == Step::Forward) {
+    } else if (upstream == Upstream::None && outcome.step == Step::Forward) {
       write_failure(parse_query(packet), Rcode::Refused, false, reply_);  // the sender tries its next server
       outcome = {.step = Step::Reply, .rcode = Rcode::Refused, .note = Note::OutsideDomain};
     }
@@ -272,10 +273,13 @@ Step Server::resolve_packet(ByteView packet, Origin& origin, bool may_wait) {
   return outcome.step == Step::Reply && outside_alias(reply_, *settings_) ? Step::Forward : outcome.step;
 }
 
-bool Server::may_be_local_resolver(ByteView packet, const Origin& origin) {
+// A query goes where it would have gone without the agent. A refusal is the last resort, because dnsmasq with strict-order passes it on.
+Server::Upstream Server::upstream_of(ByteView packet, const Origin& origin) {
   using Sender = ResolverSenders::Sender;
   const Sender sender = senders_.identify(local_forwarder_->options().recursors, origin.address, origin.tcp);
-  return sender == Sender::MaybeResolver || (sender == Sender::ProbablyOther && local_forwarder_->is_asking(packet));
+  if (sender == Sender::Other || (sender == Sender::ProbablyOther && !local_forwarder_->is_asking(packet))) return Upstream::LocalResolver;
+  if (sender != Sender::Resolver || forwarder_ == nullptr) return Upstream::None;
+  return net::is_own_address(forwarder_->options().recursors.front().ip) ? Upstream::None : Upstream::Recursors;
 }
 
 Forwarder* Server::site_forwarder(const Origin& origin) const {

@@ -156,7 +156,9 @@ class Server {
   // May choose the origin's forwarder.
   Step answer_packet(ByteView packet, Origin& origin);
   Step resolve_packet(ByteView packet, Origin& origin, bool may_wait);
-  [[nodiscard]] bool may_be_local_resolver(ByteView packet, const Origin& origin);
+  // Where a query to 127.128.0.53 for other domains goes on a host with a resolver.
+  enum class Upstream : std::uint8_t { LocalResolver, Recursors, None };
+  [[nodiscard]] Upstream upstream_of(ByteView packet, const Origin& origin);
   // Null if the catalog alone answers this client's reverse lookups.
   [[nodiscard]] Forwarder* site_forwarder(const Origin& origin) const;
   // REQUIRES that answer_packet() has just returned `step`, which is Forward or Wait.

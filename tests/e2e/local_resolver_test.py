@@ -4,6 +4,7 @@
     local_resolver_test.py BUILD-FOLDER
 """
 
+import signal
 from pathlib import Path
 
 from control_groups import Slice, cgroup_root
@@ -31,10 +32,11 @@ class LocalResolver:
 
     def start_resolver(self, *options, group=None):
         if self.resolver:
-            self.resolver.stop()
+            self.resolver.stop(signal.SIGTERM)
         command = [*DNSMASQ, "--listen-address=127.0.0.1", *records(LOCAL), *options]
         command = self.host.host.inside(command)
         self.resolver = Daemon(group.inside(command) if group else command, self.host.host.path("local.log"))
+        self.resolver.stop_signal = signal.SIGTERM
         self.host.host.programs.append(self.resolver)
         wait_until("dnsmasq", lambda: self.host.dig("db.corp", server="127.0.0.1"))
 
@@ -70,15 +72,17 @@ class LocalResolver:
         expect(self.host.ctl_json("dns", "status")["Resolves"], "'dns status' does not accept both")
 
     def no_loop(self):
-        """With strict-order, dnsmasq queries the agent first. As a unit, it may also run as root."""
-        self.start_resolver("--strict-order")
+        """dnsmasq queries the agent at its start, and with strict-order always."""
+        self.start_resolver()
         self.expect_names()
         self.start_resolver("--strict-order", "--user=root")  # only the repeated question gives it away
         expect(self.host.dig("shop.example") == [SITE["shop.example"]], "the query has looped")
         with Slice(cgroup_root(), "resolver") as units:
-            self.start_resolver("--strict-order", "--user=root", group=units.group("dnsmasq.service"))
-            self.expect_names()
-            self.resolver.stop()
+            unit = units.group("dnsmasq.service")
+            for option in ("--strict-order", "--user=root"):
+                self.start_resolver(option, group=unit)
+                self.expect_names()
+            self.resolver.stop(signal.SIGTERM)
         self.resolver = None
         shared = [line for line in self.host.http.call("GET", "/metrics")[2].decode().splitlines()
                   if line.startswith(("meshd_dns_forwards_shared_total", "meshd_dns_forward_loops_total"))]
