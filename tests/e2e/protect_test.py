@@ -118,7 +118,7 @@ class Protect:
 
     def undo(self):
         self.as_team("db", "--undo")
-        expect(self.rules() == {("web", "allow")}, self.rules())  # the entry above made this rule its own
+        expect(self.rules() == set(), self.rules())  # the rejected entry above wrote nothing
         expect(self.connects(self.web.host, self.db.host.address), "the port is closed")
         expect(self.state() == "open", self.state())
 
