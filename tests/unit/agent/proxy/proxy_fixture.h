@@ -139,7 +139,7 @@ struct FixedProof final : CallerProof {
 
 struct Host {
   Host(net::Loop& on_loop, net::HandshakePool& pool, TestAuthority& authority, int number, const ProxyLimits& limits = {},
-       DatagramSource* datagrams = nullptr)
+       DatagramSource* datagrams = nullptr, const std::string& udp_ports_file = {})
       : loop(on_loop), ip("127.0.0." + std::to_string(number)) {
     node_id = "0c7a7b52-9f2f-4b6e-8f10-3f6f58b5a0" + std::to_string(number);
     next.datacenter = kTestDc;
@@ -152,6 +152,7 @@ struct Host {
     net::Loop* loops[] = {&loop};
     ProxyOptions options{*net::Endpoint::parse("127.0.0.1:0"), *net::Endpoint::parse(ip + ":0"), limits};
     options.datagrams = datagrams;
+    options.udp_ports_file = udp_ports_file;
     proxy = std::make_unique<Proxy>(loops, options, pool, proof, registry);
     REQUIRE(proxy->start().ok());
   }

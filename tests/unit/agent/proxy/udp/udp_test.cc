@@ -5,6 +5,7 @@
 #include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/listeners/handed_connection.h"
 #include "agent/proxy/udp/router.h"
+#include "base/os/file.h"
 #include "net/socket/sockets.h"
 #include "net/socket/udp.h"
 #include "tests/unit/agent/proxy/proxy_fixture.h"
@@ -52,8 +53,8 @@ struct Application {
 // web runs on host a. Each host has an instance of logs, but a knows only those given to offer().
 struct UdpHosts {
   explicit UdpHosts(const ProxyLimits& limits = {.udp_reply_wait = milliseconds(100)})
-      : a(loop, pool, authority, 41, limits, &senders),
-        b(loop, pool, authority, 42, limits),
+      : a(loop, pool, authority, 41, limits, &senders, folder.file("host-41")),
+        b(loop, pool, authority, 42, limits, nullptr, folder.file("host-42")),
         c(loop, pool, authority, 43, limits) {
     a.next.portless = table_of<PortlessNames>({{kLogs.ip, ServiceName::local("logs")}});
     a.next.processes = std::make_shared<const ProcessRules>(std::vector<ProcessRule>{{"web", 1000}});
@@ -85,6 +86,7 @@ struct UdpHosts {
     return a.metric("meshd_proxy_calls_total", {"source=\"web\"", "destination=\"logs\"", result});
   }
 
+  TempDir folder = TempDir::make().value();
   net::Loop loop{"test"};
   net::HandshakePool pool{{.threads = 1}};
   TestAuthority authority;
@@ -318,7 +320,9 @@ TEST_CASE("udp: a source agent that drains delivers what it has taken") {
 // The proxy that replaces another. Its snapshot follows with publish().
 struct Successor {
   Successor(UdpHosts& hosts, Host& before)
-      : host(hosts.loop, hosts.pool, hosts.authority, 44, {}, &senders), before_(before) {
+      : host(hosts.loop, hosts.pool, hosts.authority, 44, {}, &senders,
+             hosts.folder.file(before.next.node_name)),
+        before_(before) {
     host.next = before.next;
     host.ids = before.ids;
     host.proxy->await_udp();
