@@ -338,7 +338,7 @@ TEST_CASE("a large pool is scanned in batches, and a change is decided immediate
   for (int n = 2; n < 290; ++n) pool.fail(n);
   pool.health.lead();
   EXPECT_EQ(write(), 0);
-  EXPECT_EQ(write(), 288);
+  EXPECT_EQ(write(), 288 + 2);  // it also ends the grace of the two earlier failures
 }
 
 TEST_CASE("in a small pool two failures are no reason for doubt") {
