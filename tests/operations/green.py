@@ -21,6 +21,7 @@ from world import STORE, Unavailable
 DELAY_SECONDS = 45  # docs/reference/problems.md, "Clean reports"
 SAMPLE_SECONDS = 3
 ELECTION_SECONDS = 15
+EXPIRING_SECONDS = checks.WARNING_SECONDS - DELAY_SECONDS
 AFTERMATH_SECONDS = 40  # for which the reports may show the servers that the check itself has stopped
 TOLERANCE = re.compile(r"failure tolerance is (\d+)")
 
@@ -32,6 +33,12 @@ def is_intended(site, problem):
     return problem.get("Denial") or problem.get("Service") in checks.closed_destinations(site)
 
 
+def is_expiring(finding):
+    """A warning about past failures that disappears within the delay must not hide a present fault."""
+    past = checks.PAST_FAILURES.fullmatch(finding["What"])
+    return past and int(past[1] or 60) >= EXPIRING_SECONDS
+
+
 def alarms(world):
     for site in world.sites.values():
         report = site.server().read("/v1/mesh/problems")
@@ -41,7 +48,7 @@ def alarms(world):
             if not is_intended(site, problem):
                 yield f"problems in {site.name}: {problem['Title']} ({problem['Rule']})"
     for node in sorted(world.nodes, key=lambda node: not node.troubles):
-        for finding in checks.doctor_alarms(node):
+        for finding in itertools.filterfalse(is_expiring, checks.doctor_alarms(node)):
             yield f"doctor on {node.name}: {finding['Check']}: {finding['Where']}: {finding['What']}"
 
 

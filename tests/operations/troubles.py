@@ -153,6 +153,10 @@ def heal(world, host):
 @action("always", 1.5)
 def trust_reports(world):
     """Whatever the trouble, either the reports show it or everything works."""
+    for _ in range(green.EXPIRING_SECONDS // green.SAMPLE_SECONDS + 1):  # for the traces of past trouble
+        if any(node.troubles for node in world.nodes) or green.is_clean(world):
+            break
+        time.sleep(green.SAMPLE_SECONDS)
     return "working" if green.verify(world) else "reported"
 
 
