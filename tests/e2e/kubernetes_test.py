@@ -82,9 +82,9 @@ class Kubernetes:
 
     def steps(self):
         return [self.trust, self.manifest, self.bad_manifest_input, self.joining, self.running_pod,
-                self.cni_commands, self.add_waits_for_the_watch, self.cluster_ip, self.closed_ports,
-                self.capture, self.routing, self.new_destinations, self.bookmarks, self.expired_watch,
-                self.partial_catalog, self.client_addresses, self.undeclared_ports,
+                self.cni_commands, self.add_waits_for_the_watch, self.cluster_ip, self.split_service,
+                self.closed_ports, self.capture, self.routing, self.new_destinations, self.bookmarks,
+                self.expired_watch, self.partial_catalog, self.client_addresses, self.undeclared_ports,
                 self.other_addresses, self.old_cluster_role, self.protocol_of_the_pod, self.server_outage,
                 self.removed_node, self.killed_watch,
                 self.rotated_token, self.takeover, self.retaking,
@@ -250,6 +250,21 @@ class Kubernetes:
         eventually("it is critical", lambda: set(self.instances("shop--default", passing=1)) == {"cart.shop"})
         self.web.report(ready=True)
         serves(self.client.inside, WEB, "web")
+
+    def split_service(self):
+        def is_reported():
+            report = self.vm.ctl("doctor", "--node", self.node.name, "--json", check=False, timeout=60)
+            return "other endpoints are ready: shop/split" in report
+        self.api.put("services", {"metadata": metadata("shop/split"),
+                                  "spec": {"clusterIPs": ["10.96.0.99"], "ports": [{"port": 80}]}})
+        self.api.put("endpointslices", {
+            "metadata": metadata("shop/split-1", labels={"kubernetes.io/service-name": "split"}),
+            "addressType": "IPv4", "ports": [{"port": 8080}],
+            "endpoints": [{"addresses": [pod.address]} for pod in (self.web, self.outsider)]})
+        eventually("the doctor names the Service", is_reported)
+        self.api.delete("endpointslices", "shop/split-1")
+        self.api.delete("services", "shop/split")
+        eventually("the warning ends", lambda: not is_reported())
 
     def closed_ports(self):
         kubelet, user = self.node.host.inside([]), self.node.host.inside([], "nobody")
