@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Three servers whose hosts are reverted to a snapshot, lose their disk, or all move to new addresses.
+"""Three servers whose hosts are reverted to a snapshot, have a disk that hangs, or all move to new addresses.
 
 usage: server_hosts_test.py BUILD [OLD_BUILD leader|follower]
 
-With OLD_BUILD, the leader or the affected follower runs another release. Needs root.
+With OLD_BUILD, the leader or the affected follower runs release 0.4.0. Needs root.
 """
 
 import fcntl
@@ -31,6 +31,8 @@ class ServerHosts(Servers):
         self.hosts = [LifecycleHost(host, old.get(role, programs))
                       for host, role in zip(network.hosts, ("leader", "follower", "other"))]
         self.first, self.follower, self.agent = self.hosts
+        for host in self.hosts if old else []:
+            host.configure("autopilot", {"command_level_max": 5})
         self.reports_stalls = "leader" not in old
         self.disk_lock = open(os.path.join(network.folder, "disk.lock"), "w")
         shim = os.path.join(network.folder, "stalled_disk.so")
