@@ -9,6 +9,7 @@
 #include "model/names.h"
 #include "model/rpc/txn.h"
 #include "model/service/sidecar.h"
+#include "model/service/udp_ports.h"
 
 namespace mesh::model {
 namespace {
@@ -45,6 +46,7 @@ AddressClaims held_addresses(const Catalog& catalog, const Node& node, const Ser
   if (host == own || has_own_address(row)) {
     held.emplace(row.port, host);
     for (const ServicePort& port : row.ports) held.emplace(port.port, host);
+    for (const UdpPort& port : udp_ports_of(row)) held.emplace(port.port, host);
   }
   if (row.owner != Owner::Agent) return held;
   for (const Ingress& ingress : row.ingress) {

@@ -177,6 +177,9 @@ class Test:
         self.put(403, "/v1/txn", [{"Service": {"Verb": "set", "Node": self.a.name, "Service": service}}])
         self.register(403, host=self.b, Address=self.ip, Port=9000)
         self.register(200, host=self.b, Port=9000)
+        self.register(200, "pay-logs", UDPPorts=[{"Port": 5140}])
+        wait_until("the UDP port", lambda: self.b.dig("pay-logs.service.mesh"), 30)
+        self.register(403, host=self.b, Address=self.ip, UDPPorts=[{"Port": 5140}])
 
     def nomad_jobs(self):
         job = "_nomad-task-00000000-0000-4000-8000-000000000001-group-g-ant-job-http"
