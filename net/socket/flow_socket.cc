@@ -73,7 +73,12 @@ void FlowSocket::send(std::span<const ByteView> datagrams) {
   if (had_error) (void)watch();
 }
 
+void FlowSocket::resume() {
+  if (readable_ == nullptr) (void)watch();
+}
+
 void FlowSocket::receive() {
+  if (!observer_.wants_datagrams()) return readable_.reset();
   thread_local const auto buffer = std::make_unique_for_overwrite<char[]>(kFlowReadBatchMax * kFlowSlotBytes);
   std::array<iovec, kFlowReadBatchMax> pieces;
   std::array<mmsghdr, kFlowReadBatchMax> messages{};

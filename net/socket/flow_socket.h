@@ -18,10 +18,12 @@ class FlowSocket {
  public:
   enum class Loss : std::uint8_t { Refused, Unreachable, TooLarge, Overflow };
 
-  // Neither call may destroy the socket.
+  // No call may destroy the socket.
   class Observer {
    public:
     virtual ~Observer() = default;
+    // False leaves the datagrams to another reader, and stops reading until resume().
+    [[nodiscard]] virtual bool wants_datagrams() { return true; }
     virtual void on_datagrams(std::span<const ByteView> datagrams) = 0;
     virtual void on_lost(Loss loss, std::uint32_t count) = 0;
   };
@@ -33,6 +35,8 @@ class FlowSocket {
   [[nodiscard]] Status open(int socket, std::atomic<std::uint32_t>& overflowed);
   // REQUIRES open(), and at most kFlowSendBatchMax datagrams.
   void send(std::span<const ByteView> datagrams);
+  // REQUIRES open().
+  void resume();
 
  private:
   [[nodiscard]] Status watch();

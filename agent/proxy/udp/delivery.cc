@@ -14,6 +14,7 @@ namespace {
 
 constexpr Duration kUdpReportInterval = milliseconds(200);
 constexpr Duration kUdpDropReportDelay = milliseconds(10);
+constexpr Duration kUdpListenAgainDelay = milliseconds(100);
 constexpr Duration kUdpResumeDelay = milliseconds(1);
 constexpr Duration kUdpTargetAgeMax = seconds(1);
 constexpr Duration kUdpLastReplyTime = milliseconds(100);
@@ -73,6 +74,11 @@ class UdpDelivery::Flow final : public UdpFlowTable::Flow, net::FlowSocket::Obse
   void expire() override {
     is_evicted_ = true;
     owner_.flows_.erase(owner_.flows_.find(id_));
+  }
+  bool wants_datagrams() override {
+    if (lease.gets_replies()) return true;
+    if (owner_.listen_timer_.deadline() == kNever) owner_.listen_timer_.start_after(kUdpListenAgainDelay);
+    return false;
   }
   void on_datagrams(std::span<const ByteView> datagrams) override {
     touch(true);
@@ -239,6 +245,8 @@ UdpDelivery::Flow* UdpDelivery::flow_for(std::uint32_t id, std::uint32_t datagra
   const auto found = flows_.find(id);
   if (Flow* flow = found != flows_.end() ? found->second.get() : resume_flow(id)) {
     flow->touch(false);
+    flow->lease.take_replies();
+    flow->socket.resume();
     // Not earlier, because the programs of 0.4.0's helper forget the application's socket until it receives.
     if (const auto client = std::exchange(flow->shows_client, true) ? std::nullopt : shown())
       net::show_datagram_client(flow->lease.socket(), target_, *client);
@@ -290,6 +298,11 @@ UdpDelivery::Flow* UdpDelivery::resume_flow(std::uint32_t id) {
   if (!flow.ok()) return nullptr;
   (*flow)->shows_client = false;
   return *flow;
+}
+
+// The tunnel that took a flow's replies may have ended.
+void UdpDelivery::listen_again() {
+  for (const auto& [id, flow] : flows_) flow->socket.resume();
 }
 
 void UdpDelivery::note_traffic() {

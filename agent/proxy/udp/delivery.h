@@ -68,6 +68,7 @@ class UdpDelivery {
   [[nodiscard]] UdpFlowKey key_of(std::uint32_t id) const;
   [[nodiscard]] Result<Flow*> add_flow(std::uint32_t id, UdpPorts::Lease lease);
   [[nodiscard]] Flow* resume_flow(std::uint32_t id);
+  void listen_again();
   void note_traffic();
   void count_taken(std::span<const ByteView> datagrams);
   void send_replies(std::uint32_t id, std::span<const ByteView> datagrams);
@@ -98,6 +99,7 @@ class UdpDelivery {
   bool goes_away_ = false;
   bool closing_ = false;
   net::Timer resume_timer_{loop_, [this] { resume(); }};
+  net::Timer listen_timer_{loop_, [this] { listen_again(); }};
   net::Timer report_timer_{loop_, [this] { report(); }};
   net::Timer close_timer_{loop_, [this] { finish(); }};
 };

@@ -11,11 +11,13 @@
 
 namespace mesh::proxy {
 
-// The table's lock guards all but `record` and `overflowed`. A socket never changes once it is set.
+// The table's lock guards all but `record` and the atomics. A socket never changes once it is set.
 struct UdpPorts::Port {
   UdpPortRecord record;
   UniqueFd socket;  // none while another process holds the port
   std::atomic<std::uint32_t> overflowed = 0;
+  std::atomic<std::uint64_t> reader = 0;  // the number of the lease that gets the replies; 0: any
+  std::uint64_t last_lease = 0;
   std::size_t leases = 0;
   MonoTime used_at{};
   MonoTime parked_at = kNever;
@@ -41,6 +43,12 @@ UniqueFd copy_udp_socket(const UniqueFd& socket) { return UniqueFd(fcntl(socket.
 int UdpPorts::Lease::socket() const { return copy_ ? copy_.get() : port_->socket.get(); }
 const UdpPortRecord& UdpPorts::Lease::record() const { return port_->record; }
 std::atomic<std::uint32_t>& UdpPorts::Lease::overflowed() const { return port_->overflowed; }
+void UdpPorts::Lease::take_replies() const { port_->reader.store(number_, std::memory_order_relaxed); }
+
+bool UdpPorts::Lease::gets_replies() const {
+  const std::uint64_t reader = port_->reader.load(std::memory_order_relaxed);
+  return reader == number_ || reader == 0;
+}
 
 std::shared_ptr<UdpPorts> UdpPorts::create(std::string file, std::size_t connections_max,
                                            Duration reply_wait) {
@@ -65,6 +73,7 @@ Result<UdpPorts::Lease> UdpPorts::open(UdpPortRecord record,
     lease.port_ = table.add(std::move(record), std::move(fresh));
     if (lease.port_ == nullptr) return;
     lease.port_->leases = 1;
+    lease.number_ = ++lease.port_->last_lease;
     table.file.write(lease.port_->record);
   });
   if (lease.port_ == nullptr) return error(Code::Conflict, "another UDP flow took the same port");
@@ -78,6 +87,8 @@ std::optional<UdpPorts::Lease> UdpPorts::resume(const UdpFlowKey& key) {
     Lease lease;
     lease.port_ = found->second;
     if (lease.port_->leases++ != 0) lease.copy_ = copy_udp_socket(lease.port_->socket);
+    lease.number_ = ++lease.port_->last_lease;
+    lease.take_replies();
     table.unpark(*lease.port_);
     return lease;
   });
@@ -87,6 +98,8 @@ void UdpPorts::park(const Lease& lease, Parking parking, MonoTime now) {
   table_.change([&](Table& table) {
     Port& port = *lease.port_;
     port.used_at = std::max(port.used_at, parking.used_at);
+    std::uint64_t reader = lease.number_;
+    port.reader.compare_exchange_strong(reader, 0);
     if (--port.leases != 0) return;
     if (port.is_handed_over || now - port.used_at >= kUdpIdleTimeout) return table.remove(lease.port_);
     table.park(lease.port_, now);

@@ -33,17 +33,22 @@ class UdpPorts {
     Duration reply_wait{};  // for which a parked port retains replies
   };
 
-  // One tunnel's use of a port. While a flow changes tunnels, both may send and receive. End it with park().
+  // One tunnel's use of a port. While a flow changes tunnels, both have a lease. End it with park().
   class Lease {
    public:
     [[nodiscard]] int socket() const;
     [[nodiscard]] const UdpPortRecord& record() const;
     [[nodiscard]] std::atomic<std::uint32_t>& overflowed() const;  // see net::FlowSocket::open()
+    // Replies belong to the tunnel that last resumed the flow or delivered to it, because the other tunnel
+    // may lead to an address that the caller's host has lost.
+    void take_replies() const;
+    [[nodiscard]] bool gets_replies() const;
 
    private:
     friend class UdpPorts;
     std::shared_ptr<Port> port_;
-    UniqueFd copy_;  // a loop cannot watch one descriptor twice
+    std::uint64_t number_ = 0;  // among the port's leases, from 1
+    UniqueFd copy_;             // a loop cannot watch one descriptor twice
   };
 
   // Datagrams that an application sent to a parked port.

@@ -90,6 +90,20 @@ TEST_CASE("udp ports: only its own flow resumes a port, and finds the replies") 
   EXPECT(has_datagram(lease->socket()));
 }
 
+TEST_CASE("udp ports: of two tunnels, the one that used the flow last gets the replies") {
+  Site site;
+  const UdpPorts::Lease older = site.open(7);
+  EXPECT(older.gets_replies());
+  const auto newer = site.ports->resume({1, 7});
+  REQUIRE(newer);
+  EXPECT(newer->gets_replies());
+  EXPECT(!older.gets_replies());
+  older.take_replies();
+  EXPECT(!newer->gets_replies());
+  site.ports->park(older, {site.now}, site.now);
+  EXPECT(newer->gets_replies());
+}
+
 TEST_CASE("udp ports: the next process has the ports of the previous one") {
   Site site;
   const net::Address port = site.open(7).record().local;
