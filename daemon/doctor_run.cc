@@ -7,7 +7,6 @@
 #include "agent/doctor/chains.h"
 #include "agent/doctor/clocks.h"
 #include "agent/doctor/cluster.h"
-#include "agent/doctor/conntrack.h"
 #include "agent/doctor/findings.h"
 #include "agent/doctor/gateway_certificates.h"
 #include "agent/doctor/listeners.h"

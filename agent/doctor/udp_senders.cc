@@ -3,6 +3,8 @@
 #include <algorithm>
 
 #include "agent/doctor/name_list.h"
+#include "base/os/file.h"
+#include "base/text/integer.h"
 #include "model/policy/authorize.h"
 #include "model/releases.h"
 #include "model/service/udp_ports.h"
@@ -18,6 +20,13 @@ Findings warn_of_older_senders(Place place, const std::set<std::string>& hosts) 
                       abbreviated_names(hosts),
                   "upgrade them; until then, their applications must send to the service's real address, "
                   "which 'exposure: mesh' blocks")};
+}
+
+Result<std::uint64_t> read_conntrack_number(const std::string& path) {
+  MESH_TRY(text, read_file(path, ByteCount{64}));
+  const auto number = parse_integer<std::uint32_t>(std::string_view(text).substr(0, text.find('\n')));
+  if (!number) return error(Code::Corrupt, "{} does not contain a number", path);
+  return std::uint64_t{*number};
 }
 
 }  // namespace
@@ -80,6 +89,23 @@ Findings udp_sender_findings(const UdpSenderFact& host) {
       fmt::format("UDP to mesh addresses was dropped before the agent read it (datagrams: {})", host.lost),
       "give the agent more CPU time or send less, unless the agent was stopped"));
   return out;
+}
+
+Findings conntrack_findings(const std::string& folder) {
+  Place place{"conntrack", "this host"};
+  const auto count = read_conntrack_number(folder + "/nf_conntrack_count");
+  if (count.ok() ? *count == 0 : count.error().code == Code::NotFound) return {};
+  const auto limit = count.ok() ? read_conntrack_number(folder + "/nf_conntrack_max") : count;
+  if (!limit.ok()) return {model::not_checked(place.check, place.where, limit.error())};
+  if (*limit == 0 || *count * 100 < *limit * kConntrackWarningPercent) return {};
+  return {
+      warning(std::move(place),
+              fmt::format("the connection tracking table has {} of {} entries; when it is full, the kernel "
+                          "drops new connections of every application",
+                          *count, *limit),
+              fmt::format("run 'sysctl -w net.netfilter.nf_conntrack_max={}', and add that setting to "
+                          "/etc/sysctl.d",
+                          2 * *limit))};
 }
 
 }  // namespace mesh::agent::doctor

@@ -1,5 +1,5 @@
 // Whether this host drops its applications' datagrams for mesh addresses, and which hosts run a release
-// without UDP. Pure; any thread.
+// without UDP. Any thread; only conntrack_findings() does I/O.
 #pragma once
 
 #include <set>
@@ -19,5 +19,11 @@ namespace mesh::agent::doctor {
 // For `explain`.
 [[nodiscard]] Findings older_udp_path_findings(const model::Catalog& catalog, std::string_view source,
                                                std::string_view destination);
+
+inline constexpr std::uint64_t kConntrackWarningPercent = 80;
+
+// Whether the kernel's connection tracking table, which a guarded UDP port turns on for the whole host, is
+// nearly full. A kernel without the module has no table, and no finding.
+[[nodiscard]] Findings conntrack_findings(const std::string& folder = "/proc/sys/net/netfilter");
 
 }  // namespace mesh::agent::doctor

@@ -1,4 +1,4 @@
-#include "agent/doctor/conntrack.h"
+#include "agent/doctor/udp_senders.h"
 
 #include "base/os/file.h"
 #include "tests/test.h"
