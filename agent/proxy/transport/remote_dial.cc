@@ -27,7 +27,9 @@ RemoteDial::RemoteDial(TransportContext& worker, const CallerName& source, HostT
       preface_(std::move(preface)),
       observer_(&observer),
       status_timer_(loop_, [this] { status_timed_out(); }) {
-  std::optional<PooledConnection> pooled = is_native() ? std::nullopt : worker.tcp_pool().take({source, target_.service}, pool_host_of(target_));
+  // Replacing a pooled connection can dial the application twice, and a negotiated port may accept only once.
+  const bool is_negotiated = preface_.port.find(':') != std::string::npos;
+  std::optional<PooledConnection> pooled = is_native() || is_negotiated ? std::nullopt : worker.tcp_pool().take({source, target_.service}, pool_host_of(target_));
   if (!pooled) {
     connect();
     return;
