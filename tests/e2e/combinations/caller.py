@@ -98,8 +98,7 @@ class GrpcLink(Link):
     channel = None
 
     async def connect(self):
-        options = [("grpc.use_local_subchannel_pool", 1), ("grpc.enable_http_proxy", 0),
-                   ("grpc.enable_retries", 0)]
+        options = [("grpc.use_local_subchannel_pool", 1), ("grpc.enable_http_proxy", 0)]
         self.channel = grpc.aio.insecure_channel(f"ipv4:{self.ip}:{self.kind.port}", options)
 
     async def exchange(self, data):

@@ -13,8 +13,9 @@ from deadlines import scaled
 from harness import expect
 from manager import Adopted
 
-DATAGRAM_WAIT_SECONDS = 4  # a datagram waits 5 s for the destination's agent, which is dialed once a second
+SILENCE_SECONDS = 4  # some calls wait only 5 s for the destination's agent, which is dialed once a second
 REQUEST_GRACE_SECONDS = 1  # of a plain restart
+STALL_SECONDS = 0.9
 TEAM_RULES = 'service_prefix "ant-" { policy = "write", intentions = "write" }'
 
 
@@ -26,22 +27,23 @@ def anything(_call, _strike):
     return True
 
 
-def overdue_datagrams(call, strike):
-    """docs/reference/udp.md, "Flows"."""
-    is_overdue = call.sent < strike.ended - DATAGRAM_WAIT_SECONDS
-    return call.kind.is_udp and strike.node.role == "back" and is_overdue
+def impatient_calls(call, strike):
+    """docs/reference/udp.md, "Flows", and docs/enforcement.md, "Failover in the caller"."""
+    was_long = strike.node.role == "back" and strike.ended - strike.began > SILENCE_SECONDS
+    return was_long and (call.kind.is_udp or call.kind.is_pinned)
 
 
 def long_requests(call, strike):
     """docs/upgrades.md, the table."""
     is_long = call.habit == "slow" or call.ended - call.sent >= REQUEST_GRACE_SECONDS
     was_cut = call.kind.has_requests and is_long and call.sent < strike.ended
-    return was_cut or overdue_datagrams(call, strike)
+    return was_cut or impatient_calls(call, strike)
 
 
 def open_connections(call, strike):
-    """docs/reference/restarts.md, "Crashes"."""
-    return call.held_since(strike.node) <= strike.killed or overdue_datagrams(call, strike)
+    """docs/reference/restarts.md, "Crashes", and docs/enforcement.md, "Failover in the caller"."""
+    is_refused = call.kind.is_pinned and strike.node.role == "back"
+    return call.held_since(strike.node) <= strike.killed or is_refused or impatient_calls(call, strike)
 
 
 def negotiated_ports(call, _strike):
@@ -63,11 +65,21 @@ def restart(_lab, strike):
 
 def plain_restart(_lab, strike):
     strike.node.manager.replace()
+    strike.node.wait()
 
 
 def helper_restart(_lab, strike):
     strike.node.steer.stop(signal.SIGTERM, 20)
     strike.node.start_steer()
+
+
+def stall(_lab, strike):
+    """Each is long enough for the other agents to distrust their pooled connections."""
+    for _ in range(4):
+        strike.node.daemon.process.send_signal(signal.SIGSTOP)
+        time.sleep(STALL_SECONDS)
+        strike.node.daemon.process.send_signal(signal.SIGCONT)
+        time.sleep(STALL_SECONDS / 2)
 
 
 def crash(lab, strike):
@@ -80,6 +92,7 @@ def crash(lab, strike):
         lab.judge.await_attempts(1)
     before = crashes()
     strike.node.manager.crash(while_down)
+    strike.node.wait()
     expect(crashes() == before + 1, "the crash was not counted")
 
 
@@ -173,6 +186,7 @@ class Event:
 EVENTS = (
     Event("reload", reload, ("back", "front"), nothing),
     Event("helper-restart", helper_restart, ("back", "front"), nothing),
+    Event("stall", stall, ("back",), nothing),
     Event("drain", drain, ("back",), negotiated_ports),
     Event("denial", denial, ("front",), anything),
     Event("ca-rotation", ca_rotation, ("server",), nothing),

@@ -177,8 +177,8 @@ class Judge:
     def can_be_counted(call, strike):
         """An agent's counters end with it. A lost reply is known only to the destination's agent."""
         node = strike.node
-        if call.kind.is_pinned and call.failure.startswith("ConnectionRefusedError"):
-            return False  # by the kernel, as without the mesh (docs/enforcement.md, "Failover in the caller")
+        if call.kind.is_pinned and node.role == "back" and not call.arrivals:
+            return False  # refused as without the mesh; see "Failover in the caller" in docs/enforcement.md
         counts_it = node.role == call.caller.host or (call.kind.is_udp and call.arrivals)
         return not (counts_it and node.baseline is None and call.held_since(node) <= strike.ended)
 
@@ -218,7 +218,7 @@ class Judge:
         for call in failed():
             if call.ended != math.inf and not is_excused(call):
                 self.violations[f"lost: {call}: {call.failure}"] += 1
-            elif call.kind.protocol == "tcp" and call.failure == "EOF":
+            elif call.kind.protocol == "tcp" and call.arrivals and call.failure == "EOF":
                 self.violations[f"hidden loss: {call} was closed instead of reset"] += 1
         self.violations.update(f"lost: {call}: the flow's port changed" for call in calls
                                if call.has_new_port and not is_excused(call))
