@@ -345,22 +345,19 @@ void UdpRouter::on_opened(const UdpTunnel& tunnel) {
   if (interrupted_.contains(tunnel.lineage())) history_of(tunnel.key()).failed_at = {};
 }
 
-// The flows of a lineage have the same caller and instance, so one of them chooses for all.
+// Each flow is identified again, because flows that shared a tunnel may no longer be the same caller.
 void UdpRouter::resume_flows() {
-  std::map<std::uint64_t, int> rounds = std::exchange(interrupted_, {});
+  const std::map<std::uint64_t, int> rounds = std::exchange(interrupted_, {});
   if (rounds.empty()) return;
-  std::map<std::uint64_t, std::vector<Flow*>> groups;
-  for (const auto& [key, flow] : flows_)
-    if (rounds.contains(flow->lineages[0])) groups[flow->lineages[0]].push_back(flow.get());
-  for (const auto& [lineage, flows] : groups) {
-    UdpTunnel* tunnel = tunnel_to_resume(*flows.front());
-    if (rounds[lineage] > 1 && (tunnel == nullptr || !tunnel->is_open()))
-      interrupted_[tunnel != nullptr ? tunnel->lineage() : lineage] = rounds[lineage] - 1;
+  for (const auto& [key, flow] : flows_) {
+    const auto round = rounds.find(flow->lineages[0]);
+    if (round == rounds.end()) continue;
+    UdpTunnel* tunnel = tunnel_to_resume(*flow);
+    if (round->second > 1 && (tunnel == nullptr || !tunnel->is_open()))
+      interrupted_[tunnel != nullptr ? tunnel->lineage() : round->first] = round->second - 1;
     if (tunnel == nullptr) continue;
-    for (Flow* flow : flows) {
-      if (flow->serial != tunnel->serial()) (void)tunnel->name(flow->id);
-      flow->use(*tunnel);
-    }
+    if (flow->serial != tunnel->serial()) (void)tunnel->name(flow->id);
+    flow->use(*tunnel);
     tunnel->flush();
   }
   if (!interrupted_.empty()) resume_timer_.start_after(kUdpRetryInterval);
