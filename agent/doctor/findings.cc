@@ -64,7 +64,7 @@ Finding of_servers(const ServersFact& servers, bool expired_server) {
                  "if a server is permanently lost, run 'meshctl cluster recover' on one of the others");
   if (servers.failure && servers.failure->code == Code::Denied)
     return fault(std::move(place), fmt::format("the servers reject this host: {}; {}", servers.failure->message, age),
-                 "stop meshd on this host, run 'meshctl leave --force' and join again");
+                 "if 'meshctl cluster status' on a server shows a leader, stop meshd on this host, run 'meshctl leave --force' and join again");
   // The leader is forgotten well before then, unless a server still responds.
   if (servers.failure && !servers.leader.empty() && servers.age.value_or(Duration::max()) > kCatalogAgeWarning)
     return fault(std::move(place), fmt::format("a server is reachable, but does not send the catalog: {}; {}", servers.failure->message, age),

@@ -100,7 +100,9 @@ ProblemList outage_problem_list(ServerOutage outage, WallTime since) {
       problem.rule = "rejected-host";
       problem.title = "The servers reject this host";
       problem.cause = "It is not a member: it joined after a restored backup was written, or was removed.";
-      advice = "Stop meshd on this host, run 'meshctl leave --force' and join again.";
+      advice =  // without a leader, the rejection may come from an outdated server
+          "If 'meshctl cluster status' on a server shows a leader, stop meshd on this host, run "
+          "'meshctl leave --force' and join again.";
       break;
     case ServerOutage::NoResponse:
       list.stale_reason = "the leader does not respond";

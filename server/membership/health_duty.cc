@@ -5,6 +5,7 @@
 
 #include "base/telemetry/log.h"
 #include "gossip/driver.h"
+#include "model/catalog/silence_grace.h"
 #include "server/rpc/validate.h"
 
 namespace mesh::server {
@@ -72,6 +73,8 @@ void HealthDuty::look() {
   doubts_.set(doubted_ ? 1 : 0);
   if (command.verdicts.empty()) return timer_.start_at(std::min(looked_at_ + kHealthInterval, health_.next_deadline()));
   for (const model::NodeVerdict& verdict : command.verdicts) {
+    const model::Check* stored = parts_.state().catalog().check(verdict.node_id, model::kSerfHealth);
+    if (stored != nullptr && model::is_in_grace(*stored) && verdict.status == stored->status) continue;  // already reported
     verdicts_.with({enum_text(verdict.status)}).add();
     LOG_INFO("node health", {"node", verdict.node_id.text()}, {"serfHealth", enum_text(verdict.status)}, {"why", verdict.output});
   }

@@ -97,7 +97,8 @@ void add_cluster_problems(std::vector<model::Problem>& problems, std::span<const
   const auto tolerance = std::max<std::ptrdiff_t>((voters - 1) / 2 - down, 0);
   for (const model::ServerStatus& server : servers) {
     const bool is_down = is_server_down(server);
-    if (!is_down && !is_server_behind(server)) continue;
+    // A server that is still joining lacks changes until its first snapshot has arrived.
+    if (!is_down && !(votes(server) && is_server_behind(server))) continue;
     auto problem = std::ranges::find_if(problems, [&server](const model::Problem& other) {
       if (other.rule == "zone" && !other.node.empty())
         return std::ranges::find(other.named_nodes, server.name) != other.named_nodes.end();

@@ -4,6 +4,7 @@
 #include <queue>
 
 #include "model/acl/attribution.h"
+#include "model/catalog/silence_grace.h"
 #include "model/peering/history_records.h"
 #include "model/releases.h"
 #include "server/state/peer_history.h"
@@ -58,6 +59,7 @@ bool is_output_alone(const model::Catalog& before, const model::Catalog& now, By
   const ByteView node = key.substr(0, key.find('\0')), id = key.substr(node.size() + 1);
   const model::Check *old = before.check(node, id), *next = now.check(node, id);
   if (old == nullptr || next == nullptr || old->status != next->status) return false;
+  if (model::is_in_grace(*old) && old->modify_index == next->modify_index) return true;  // only the grace has ended
   model::Check same = *old;
   same.output = next->output;
   same.modify_index = next->modify_index;

@@ -108,6 +108,8 @@ TEST_CASE("a server that responds but is behind is a problem, and adds no failur
   servers[1].trouble = "older release";
   servers[2].trouble = "not catching up";
   servers[2].stalled_for = minutes(1);
+  servers.push_back({.name = "joining", .role = model::ServerRole::Learner});
+  servers[3].trouble = "not catching up";
   std::vector<model::Problem> problems;
   add_cluster_problems(problems, servers, WallTime() + hours(1));
   REQUIRE_EQ(problems.size(), 1u);
