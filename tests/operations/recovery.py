@@ -75,6 +75,7 @@ def await_recovery(world, patience, fail_servers=True):
                 raise Finding(f"no recovery ({area})", f"after {waited:.0f} s, {problem}") from None
             if waited > USUAL_SECONDS and not is_verified:
                 is_verified = green.verify(world)  # only once, because its elections could repair a fault
+                print(f"\n      {problem}; the reports: {world.last_error or 'clean'}", end="", flush=True)
             if world.had_wrong_clock:
                 run_clock_command(world)
             time.sleep(min(0.3 + waited / 5, 4))
