@@ -35,7 +35,7 @@ AddressWatch::AddressWatch(net::Loop& loop, const model::Config& configured, con
                            OnChange on_change)
     : current_(net::IpAddress::parse(completed.bind).value()),
       servers_(route_servers(configured)),
-      templates_(configured.address_templates),
+      templates_(configured.node_addresses.templates),
       fixed_(!configured.bind.empty()),
       on_change_(std::move(on_change)),
       timer_(loop, [this] { poll(); }) {

@@ -59,15 +59,15 @@ Error no_catalog() { return error(Code::Unavailable, "this agent has no catalog 
 
 // Templates written for Consul read these addresses and the segment key.
 void add_tagged_addresses(model::Node& node, const model::Config& config) {
-  if (!config.advertise_ipv4.empty()) node.tagged_addresses.emplace("lan_ipv4", config.advertise_ipv4);
-  if (!config.advertise_ipv6.empty()) node.tagged_addresses.emplace("lan_ipv6", config.advertise_ipv6);
+  if (!config.node_addresses.ipv4.empty()) node.tagged_addresses.emplace("lan_ipv4", config.node_addresses.ipv4);
+  if (!config.node_addresses.ipv6.empty()) node.tagged_addresses.emplace("lan_ipv6", config.node_addresses.ipv6);
   const auto add = [&node](const std::string& tag, const std::string& address) {
     node.tagged_addresses.emplace(tag, address);
     node.tagged_addresses.emplace(tag + (address.find(':') == std::string::npos ? "_ipv4" : "_ipv6"),
                                   address);
   };
   add("lan", node.address);
-  add("wan", config.advertise_wan.empty() ? node.address : config.advertise_wan);
+  add("wan", config.node_addresses.wan.empty() ? node.address : config.node_addresses.wan);
 }
 
 void add_segment_meta(MapOf<std::string>& meta) {

@@ -632,9 +632,9 @@ Config effective_config(const ConfigFile& file) {
   take(config.run_dir, file.run_dir);
   take(config.bind, file.bind);
   take(config.advertise, file.advertise);
-  take(config.advertise_wan, file.advertise_wan);
-  take(config.advertise_ipv4, file.advertise_ipv4);
-  take(config.advertise_ipv6, file.advertise_ipv6);
+  take(config.node_addresses.wan, file.advertise_wan);
+  take(config.node_addresses.ipv4, file.advertise_ipv4);
+  take(config.node_addresses.ipv6, file.advertise_ipv6);
   take(config.client, file.client);
   config.addresses = file.addresses;
   config.unix_sockets = file.unix_sockets;
@@ -715,7 +715,7 @@ Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& tex
   MESH_TRY_STATUS(resolve_addresses(merged, texts.list_interfaces));
   std::vector<std::string> unresolved = resolve_dual_stack(merged, texts.list_interfaces);
   Config config = effective_config(merged);
-  config.address_templates = std::move(templates);
+  config.node_addresses.templates = std::move(templates);
   config.without_effect = std::move(unresolved);
   config.written = std::make_shared<const ConfigFile>(std::move(merged));
   for (const Source& source : all) config.without_effect.insert(config.without_effect.end(), source.without_effect.begin(), source.without_effect.end());

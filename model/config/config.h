@@ -381,15 +381,19 @@ struct Config {
   bool containers_only = false;
   bool peering_gateway = false;
   std::vector<std::string> peering_advertise{};
-  std::string advertise_wan{};  // empty: advertise
-  std::string advertise_ipv4{};  // empty: none, or advertise
-  std::string advertise_ipv6{};  // likewise
   struct AddressTemplates {  // as written; empty if the setting is not a template
     std::string bind{};
     std::string advertise{};
     friend bool operator==(const AddressTemplates&, const AddressTemplates&) = default;
   };
-  AddressTemplates address_templates{};
+  struct NodeAddresses {  // beyond `bind` and `advertise`
+    std::string wan{};    // empty: advertise
+    std::string ipv4{};   // empty: none, or advertise
+    std::string ipv6{};   // likewise
+    AddressTemplates templates{};
+    friend bool operator==(const NodeAddresses&, const NodeAddresses&) = default;
+  };
+  NodeAddresses node_addresses{};
   std::string log_level = "info";
   std::string log_format = "text";
   double log_requests = 0;

@@ -95,30 +95,30 @@ TEST_CASE("address templates select as go-sockaddr does") {
 }
 
 TEST_CASE("the WAN address is one IP address, under either name") {
-  EXPECT_EQ(valid("advertise_wan: 203.0.113.7").advertise_wan, "203.0.113.7");
-  EXPECT_EQ(valid(R"(advertise_addr_wan = "{{ GetPublicIP }}")").advertise_wan, "198.20.0.1");
-  EXPECT(valid(R"(advertise_addr_wan = "example.com")").advertise_wan.empty());
+  EXPECT_EQ(valid("advertise_wan: 203.0.113.7").node_addresses.wan, "203.0.113.7");
+  EXPECT_EQ(valid(R"(advertise_addr_wan = "{{ GetPublicIP }}")").node_addresses.wan, "198.20.0.1");
+  EXPECT(valid(R"(advertise_addr_wan = "example.com")").node_addresses.wan.empty());
   expect_error("advertise_wan: example.com", "not an IP address");
   expect_error("advertise_wan: 203.0.113.7 203.0.113.8", "the limit is 1");
 }
 
 TEST_CASE("a second address must have its IP version, and its template cannot stop the agent") {
-  EXPECT_EQ(valid("advertise_ipv6: fd00::5").advertise_ipv6, "fd00::5");
-  EXPECT_EQ(valid(R"(advertise_addr_ipv6 = "fd00::5")").advertise_ipv6, "fd00::5");
-  EXPECT_EQ(valid(R"(advertise_addr_ipv4 = "{{ GetPrivateIP }}")").advertise_ipv4, "10.0.0.5");
+  EXPECT_EQ(valid("advertise_ipv6: fd00::5").node_addresses.ipv6, "fd00::5");
+  EXPECT_EQ(valid(R"(advertise_addr_ipv6 = "fd00::5")").node_addresses.ipv6, "fd00::5");
+  EXPECT_EQ(valid(R"(advertise_addr_ipv4 = "{{ GetPrivateIP }}")").node_addresses.ipv4, "10.0.0.5");
   expect_error("advertise_ipv6: 10.0.0.5", "not an IPv6 address");
   expect_error("advertise_ipv4: fd00::5", "not an IPv4 address");
   for (const std::string value : {"10.0.0.5", "{{ GetPrivateIP }}", "{{ GetInterfaceIP `eth9` }}"}) {
     const Config config = valid("advertise_addr_ipv6 = \"" + value + "\"");
-    EXPECT(config.advertise_ipv6.empty());
+    EXPECT(config.node_addresses.ipv6.empty());
     EXPECT_EQ(config.without_effect.size(), 1U);
   }
 }
 
 TEST_CASE("the templates of bind and advertise are retained for address changes") {
   const Config config = valid("bind: '{{ GetPrivateIP }}'\nadvertise: 192.0.2.1");
-  EXPECT_EQ(config.address_templates.bind, "{{ GetPrivateIP }}");
-  EXPECT(config.address_templates.advertise.empty());
+  EXPECT_EQ(config.node_addresses.templates.bind, "{{ GetPrivateIP }}");
+  EXPECT(config.node_addresses.templates.advertise.empty());
 }
 
 TEST_CASE("a key without effect names its own replacement") {
