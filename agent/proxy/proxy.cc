@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <atomic>
 
+#include "agent/proxy/telemetry/open_flows.h"
 #include "agent/proxy/udp/ports.h"
 #include "agent/proxy/usage/api_meter.h"
 #include "agent/proxy/worker.h"
@@ -214,9 +215,16 @@ model::CanaryReport Proxy::take_canary_report() { return budgets_->canaries.take
 
 void Proxy::take_flows(const net::LoopRef& where, const std::function<void(FlowTally::Taken)>& take) const {
   for (const auto& worker : workers_) {
-    if (!worker->context().admission().flows().has_more()) continue;
+    if (!worker->context().admission().flows().has_more() && open_connections() == 0) continue;
     post(worker, [where, take](Worker& each) {
-      (void)where.post([take, taken = each.context().admission().flows().take(wall_now())]() mutable { take(std::move(taken)); });
+      const WallTime now = wall_now();
+      FlowTally& tally = each.context().admission().flows();
+      FlowTally::Taken taken = tally.has_more() ? tally.take(now) : FlowTally::Taken();
+      OpenFlows open;
+      for (const Connection* connection : each.connections().all()) connection->add_open_flows(open);
+      open.append_to(taken, now);
+      if (taken.flows.empty() && taken.left_out == 0) return;
+      (void)where.post([take, all = std::move(taken)]() mutable { take(std::move(all)); });
     });
   }
 }

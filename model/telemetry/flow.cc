@@ -56,8 +56,10 @@ FlowTable::FlowTable(std::size_t rows_max, const std::vector<Flow>& kept) : rows
   added_at_ = revision_;
 }
 
+// A count of 0 stands for a connection or request that is still open. It was counted when it began.
 void FlowTable::change(Row& row, const Flow& seen) {
-  add_flow(row.flow, seen);
+  if (seen.count != 0) add_flow(row.flow, seen);
+  row.flow.last_seen = std::max(row.flow.last_seen, seen.last_seen);
   row.revision = ++revision_;
 }
 
@@ -78,7 +80,8 @@ void FlowTable::add(const Flow& seen) {
       if (row->first.path.find('*') != std::string::npos && covers(row->first.path, seen.path)) return change(row->second, seen);
   if (rows_.size() >= rows_max_) make_room();
   added_at_ = ++revision_;
-  rows_.emplace(key, Row{seen, revision_});
+  Flow& added = rows_.emplace(key, Row{seen, revision_}).first->second.flow;
+  added.count = std::max<std::uint64_t>(added.count, 1);  // an open one whose row was lost, or whose verdict has changed
   if (!seen.path.empty()) fold(group_of(key), seen.path);
 }
 

@@ -6,10 +6,12 @@
 #include "agent/proxy/limits/ingress_client.h"
 #include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/listeners/handed_connection.h"
+#include "agent/proxy/telemetry/open_flows.h"
 #include "agent/proxy/transport/proxy_header.h"
 #include "agent/proxy/worker_context.h"
 #include "base/hash.h"
 #include "base/telemetry/log.h"
+#include "net/http1/message.h"
 #include "net/ip_network.h"
 #include "net/socket/tcp_limits.h"
 
@@ -471,6 +473,29 @@ model::LiveConnection Connection::live() const {
   out.sent = relay_->bytes_to_destination();
   out.received = relay_->bytes_to_source();
   return out;
+}
+
+void Connection::add_open_flows(OpenFlows& flows) const {
+  if (finished_ || resting_) return;
+  const auto is_granted = [](const AdmissionState& state) { return state.overrides_denials() && !state.audited(); };
+  const auto flow_request = [](std::string_view method, std::string_view path) {
+    return FlowRequest{net::method_of(method) == net::HttpMethod::Other ? model::kOtherMethod : method, path};
+  };
+  if (http_) {
+    if (http_->origin().is_exposed()) return;
+    for (const HttpCall* call : http_->running())
+      if (!call->current().instance.empty() && (call->awaits_response() || call->status() != 0))
+        flows.add(http_->origin().source.text(), call->service().text(), is_granted(call->stages().access.state), flow_request(call->request().head.method_text, call->request().path));
+    return;
+  }
+  if (instance_.empty()) return;
+  if (relay_ && !request_) return flows.add(source_.text(), destination_.text(), is_granted(admission_));
+  // Without a relay, it is a UDP tunnel, a dial or a rejection.
+  if (!relay_ && find_instance(*worker_.snapshot(), instance_) == nullptr) return;
+  const model::Decision decision = authorize_now();
+  if (!decision.allowed) return;
+  if (!request_) return flows.add(source_.text(), destination_.text(), decision.granted);
+  flows.add(source_.text(), destination_.text(), decision.granted, flow_request(request_->method, request_->path));
 }
 
 // A UDP tunnel is not a call: it stays open while idle, and its delivery notes each datagram.

@@ -35,6 +35,7 @@ class ConnectionTable;
 class HttpCalls;
 class IngressClient;
 class OpenCalls;
+class OpenFlows;
 class WorkerContext;
 struct ConnectionState;
 struct HandedConnection;
@@ -78,6 +79,8 @@ class Connection : private Rounds::Visited {
   [[nodiscard]] const ServiceName& destination() const { return destination_; }
   [[nodiscard]] model::LiveConnection live() const;
   void add_open_calls(OpenCalls& calls) const;
+  // Adds what this host's policy has admitted and is still open.
+  void add_open_flows(OpenFlows& flows) const;
 
  protected:
   // Lets go of everything that could call back, but the relay. The streams are reset.
