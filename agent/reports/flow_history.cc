@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
+#include "model/names.h"
 
 namespace mesh::agent {
 
@@ -47,6 +48,13 @@ WallTime recording_since(const model::FlowReport& stored) {
   if (stored.since == WallTime{})
     for (const model::Flow& flow : stored.flows) since = std::min(since, flow.first_seen);
   return since;
+}
+
+bool hosts_observed_service(const std::vector<model::HostPorts>& ports, const Protections& protections) {
+  return !protections.empty() && std::ranges::any_of(ports, [&protections](const model::HostPorts& row) {
+    const auto found = protections.find(model::fold_name(row.service));
+    return found != protections.end() && found->second.stage == model::ProtectionStage::Observed;
+  });
 }
 
 }  // namespace
@@ -124,6 +132,8 @@ void FlowHistory::look() {
   const bool has_new_rows = !has_file_ || table_.added_at() > written_ || direct_.added_at() > direct_written_;
   if ((due && unwritten()) || (has_new_rows && now >= written_at_ + kFlowsWriteRest)) write();
   host_changed_ = host_changed_ || due;  // in case this report has to wait
+  // `meshctl protect` waits for a report even if nothing has changed, because silence is no evidence.
+  if (host_ && protections_ && hosts_observed_service(host_->ports, *protections_)) host_changed_ = true;
   if (due || wants_all_ || table_.added_at() > told_) tell(wants_all_ || (due && table_.gone_at() > told_whole_));
   tell_host_changes();
   parts_.take(callbacks_.bind([this](const proxy::FlowTally::Taken& flows) { taken(flows); }));

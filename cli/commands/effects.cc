@@ -81,7 +81,10 @@ std::string effects_text(const PolicyEffects& effects) {
   for (const auto& [flow, fate] : effects.flows)
     table.add({std::string(word_for(fate)), flow.source, flow.destination, flow.method, flow.path,
                std::to_string(flow.count), format_time(floor<seconds>(flow.last_seen))});
-  std::string text = effects.flows.empty() ? "" : table.text();
+  for (const auto& [flow, by_request] : effects.direct)
+    table.add({fmt::format("{} (direct)", word_for(by_request ? model::FlowFate::PartDenied : model::FlowFate::Denied)), flow.source, flow.destination, "", "",
+               std::to_string(flow.count), format_time(floor<seconds>(flow.last_seen))});
+  std::string text = effects.flows.empty() && effects.direct.empty() ? "" : table.text();
   for (const std::string& line : describe_callers(effects.direct)) text += printable(line) + '\n';
   return text;
 }

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "base/schema/message_json.h"
+#include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/effects.h"
 #include "cli/commands/policy.h"
@@ -30,7 +31,9 @@ Result<model::FlowsResponse> calls_of(Invocation& run, bool includes_direct) {
   const bool has_direct = std::ranges::any_of(answer.direct, model::is_testable);
   if (!answer.flows.empty() || (includes_direct && has_direct)) return answer;
   print_warnings(describe_record(answer, {}).gaps);
-  return error(Code::NotFound, "no matching traffic has been recorded yet; {}",
+  const bool has_period = run.has("since") && answer.coverage && answer.coverage->until != WallTime();
+  return error(Code::NotFound, "no matching traffic {}; {}",
+               has_period ? fmt::format("was recorded from {} to {}", format_time(answer.coverage->since), format_time(answer.coverage->until)) : "has been recorded yet",
                has_direct ? "add --pairs to include the direct connections" : "check 'meshctl flows'");
 }
 

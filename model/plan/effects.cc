@@ -171,7 +171,10 @@ std::vector<DeniedCaller> denied_by_default(const std::vector<Intention>& all,
   return denied;
 }
 
+static bool uses_mesh_now(const DirectFlow& flow) { return flow.captured && flow.open == 0; }
+
 std::string_view word_for(const DeniedCaller& caller) {
+  if (uses_mesh_now(caller.flow)) return caller.by_request ? "may be denied" : "would be denied";
   return caller.by_request ? "may be denied once it connects through the mesh"
                            : "would be denied once it connects through the mesh";
 }
@@ -180,8 +183,9 @@ std::vector<std::string> describe_callers(const std::vector<DeniedCaller>& denie
   std::vector<std::string> lines;
   lines.reserve(denied.size());
   for (const DeniedCaller& caller : denied)
-    lines.push_back(fmt::format("{} -> {} {}; {} connects directly", caller.flow.source,
-                                caller.flow.destination, word_for(caller), origin_of(caller.flow)));
+    lines.push_back(fmt::format("{} -> {} {}; {} {}", caller.flow.source, caller.flow.destination,
+                                word_for(caller), origin_of(caller.flow),
+                                uses_mesh_now(caller.flow) ? "now uses the mesh" : "connects directly"));
   return lines;
 }
 

@@ -33,8 +33,10 @@ std::string host_gap_text(const FlowContext& context, const FlowReporters& repor
     return fmt::format("{} has not reported since {}", node.name,
                        format_time(floor<seconds>(reporter->second.reported_at)));
   if (!model::host_supports(node, model::kCallerRecordLevel))
-    return fmt::format("{} runs release {}, which does not record direct connections", node.name,
-                       node.version);
+    return fmt::format(
+        "{} runs release {}, which does not record direct connections, and dates an open "
+        "mesh connection by its start",
+        node.name, node.version);
   return {};
 }
 

@@ -21,6 +21,8 @@ constexpr std::size_t kReportedTextBytesMax = 255;                       // of a
 constexpr Duration kFlowSweepEvery = minutes(5);
 // A leader saves the record every minute. After this long without a save, no leader was recording.
 constexpr Duration kFlowRecordPause = minutes(5);
+// An agent samples its calls and counters at least every 2 s, so a report lacks the latest ones.
+constexpr Duration kFlowSampleLag = seconds(4);
 
 std::string canonical_ip(std::string_view text) {
   const auto ip = net::IpAddress::parse(text);
@@ -120,6 +122,57 @@ void select_direct_flows(std::vector<model::DirectFlow> rows, std::string_view s
     rows.resize(model::kFlowsToldMax);
   }
   response.direct = std::move(rows);
+}
+
+// The time up to which all of these hosts have reported. A host that does not report has a gap instead.
+WallTime reported_until(const std::vector<const model::Node*>& hosts, const FlowReporters& reporters,
+                        const FlowContext& context) {
+  WallTime until = context.now;
+  for (const model::Node* node : hosts) {
+    const auto reporter = reporters.find(node->id.text());
+    if (reporter != reporters.end() && is_reporting(context, *reporter))
+      until = std::min(until, reporter->second.reported_at - kFlowSampleLag);
+  }
+  return until;
+}
+
+std::string caller_gap_text(const model::Node& node, const FlowContext& context) {
+  if (context.is_down(node.id.text()))
+    return fmt::format("the agent on {} has stopped or failed, so recent calls from that host may be missing",
+                       node.name);
+  if (model::host_supports(node, model::kCallerRecordLevel)) return {};
+  return fmt::format("{} runs release {}, which does not report which of its processes connect directly",
+                     node.name, node.version);
+}
+
+// Names the hosts of known callers that cannot call or report. It considers the whole record, because such a
+// caller may be absent from the requested period for that very reason. `recording` hosts have their own gaps.
+void add_caller_gaps(const FlowRecord& record, const std::vector<model::DirectFlow>& direct,
+                     const std::vector<const model::Node*>& recording, const std::string& service,
+                     const FlowContext& context, model::RecordCoverage& coverage) {
+  const std::set<const model::Node*> named(recording.begin(), recording.end());
+  std::vector<const model::Node*> impaired = context.catalog.nodes();
+  std::erase_if(impaired, [&](const model::Node* node) {
+    return named.contains(node) || context.member(node->id.text()) == nullptr ||
+           caller_gap_text(*node, context).empty();
+  });
+  if (impaired.empty()) return;
+  std::set<std::string, model::NameLess> callers;
+  const auto is_called = [&](const auto& row) {
+    return service.empty() || model::same_name(service, row.destination);
+  };
+  model::FlowsResponse all;
+  (void)record.select_flows(service, WallTime(), all);
+  for (const model::Flow& flow : all.flows)
+    if (is_called(flow)) callers.insert(flow.source);
+  for (const model::DirectFlow& flow : direct)
+    if (is_called(flow) && !flow.node.empty()) callers.insert(model::node_source(flow.node));
+  const auto calls = [&](const model::ServiceInstance* instance) { return callers.contains(instance->name); };
+  for (const model::Node* node : impaired)
+    if (callers.contains(model::node_source(node->name)) ||
+        std::ranges::any_of(context.catalog.instances_on(node->id.text()), calls))
+      coverage.gaps.push_back(
+          {.node = node->name, .text = caller_gap_text(*node, context), .service = service});
 }
 
 }  // namespace
@@ -263,8 +316,10 @@ WallTime FlowLedger::covered_since(const std::vector<const model::Node*>& hosts,
 model::FlowsResponse FlowLedger::read(const model::FlowsRequest& request, const FlowContext& context) {
   sweep(context);
   const std::string& service = request.service;
-  const WallTime asked = request.since <= Duration() ? WallTime() : context.now - request.since;
   const std::vector<const model::Node*> hosts = recording_hosts(context, service);
+  // The period is counted back from the reports, or a short one could lie entirely after them.
+  const WallTime until = reported_until(hosts, reporters_, context);
+  const WallTime asked = request.since <= Duration() ? WallTime() : until - request.since;
   model::FlowsResponse response;
   model::RecordCoverage& coverage = response.coverage.emplace(model::RecordCoverage());
   coverage.since = std::max(asked, is_open_ ? covered_since(hosts, context) : context.now);
@@ -282,6 +337,7 @@ model::FlowsResponse FlowLedger::read(const model::FlowsRequest& request, const 
     for (model::HostPorts& row : response.ports)
       if (row.counted_since != WallTime())
         row.counted_since = std::max(row.counted_since, direct.watched_since[row.service]);
+    add_caller_gaps(record_, direct.rows, hosts, service, context, coverage);
     select_direct_flows(std::move(direct.rows), service, asked, response);
     add_direct_coverage(context, reporters_, response.ports, service, coverage);
     // A loss matters even before `since`, because the response includes the older rows.
@@ -290,8 +346,8 @@ model::FlowsResponse FlowLedger::read(const model::FlowsRequest& request, const 
   limit_ports(response);
   add_host_gaps(context, reporters_, hosts, coverage);
   limit_gaps(coverage);
-  coverage.since = floor<seconds>(coverage.since);
-  coverage.until = floor<seconds>(context.now);
+  coverage.since = floor<seconds>(std::min(coverage.since, until));
+  coverage.until = floor<seconds>(until);
   return response;
 }
 

@@ -8,6 +8,7 @@ import json
 import os
 import pty
 import subprocess
+import time
 from pathlib import Path
 
 from echo_clients import CLIENT, connects, eventually
@@ -68,6 +69,8 @@ class FlowRecord:
         status, out, _ = self.run("intentions", "test", str(self.rules))
         expect(status == 0 and "The record covers" in out and "incomplete" not in out, out)
         expect("Direct connections to db are not being counted" in out, out)
+        until = self.record()["Coverage"]["Until"]
+        expect(until < time.strftime("%FT%TZ", time.gmtime()), until)
         return out
 
     def direct_caller(self):
@@ -84,6 +87,7 @@ class FlowRecord:
         wait_until("jobs is the only direct caller", lambda: callers() == expected, 90, pause=1)
         status, out, _ = self.run("intentions", "test", str(self.rules))
         expect(status == 4 and DENIED_LATER in out and "not being counted" not in out, out)
+        expect("denied (direct)  jobs" in out and "1 denied" in out, out)
         expect(DENIED_LATER in self.server.ctl("apply", "-f", str(self.rules), "--diff"), "apply omits it")
         preview = json.loads(self.server.http.call("POST", "/v1/mesh/preview", {"Text": ONLY_WEB})[2])
         expect(DENIED_LATER in str(preview["Changes"]) and preview["Coverage"]["Gaps"] == [], preview)

@@ -43,7 +43,7 @@ function scopeText({ Since, Until, DirectSince, Uncounted }: NonNullable<CallerR
   const [since, until] = [Date.parse(Since), Date.parse(Until)];
   if (!(until > 0)) return "";
   return [
-    `The record covers the last ${span((until - since) / 1000)}, since ${dateTime(Since)}.`,
+    `The record covers ${span((until - since) / 1000)}, from ${dateTime(Since)} to ${dateTime(Until)}.`,
     DirectSince &&
       Date.parse(DirectSince) > since &&
       `It includes direct connections since ${dateTime(DirectSince)}.`,

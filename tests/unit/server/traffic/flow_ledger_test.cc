@@ -124,9 +124,28 @@ TEST_CASE("a gap names each host of the service that the leader cannot hear") {
   EXPECT(mesh.gaps().starts_with("h1 has not reported since 2027-01-15T08:00:00Z"));
   mesh.report(1);
   mesh.put_host(1, model::last_release_without(model::kCallerRecordLevel));
-  EXPECT(mesh.gaps().ends_with("which does not record direct connections;"));
+  EXPECT(mesh.gaps().ends_with("and dates an open mesh connection by its start;"));
   mesh.fail(1);
   EXPECT(mesh.gaps().starts_with("the agent on h1 has stopped or failed"));
+}
+
+TEST_CASE("a period ends with the hosts' reports, and a gap names the host of a caller from before it") {
+  Mesh mesh;
+  const model::Flow call{
+      .source = "jobs", .destination = "db", .first_seen = kStart, .last_seen = kStart, .count = 1};
+  mesh.report(1, {.flows = {call}});
+  mesh.pass(seconds(50));
+  const model::FlowsResponse response = mesh.read("db", seconds(30));
+  EXPECT_EQ(response.flows.size(), 1U);
+  EXPECT(response.coverage->until <= kStart);
+  EXPECT(response.coverage->until - response.coverage->since == seconds(30));
+
+  mesh.report(1, {.flows = {call}});
+  EXPECT(mesh.read("db", seconds(30)).flows.empty());
+  mesh.put_host(2, model::last_release_without(model::kCallerRecordLevel));
+  EXPECT(mesh.gaps("db", seconds(30)).ends_with("which of its processes connect directly;"));
+  mesh.fail(2);
+  EXPECT(mesh.gaps("db", seconds(30)).starts_with("the agent on h2 has stopped or failed"));
 }
 
 TEST_CASE("the list of gaps is limited") {
