@@ -130,6 +130,23 @@ class ProtectRun {
     }
   }
 
+  // A job may have called just before this command. With a gap, the plan is blocked or forced anyway.
+  Status await_reports() {
+    const auto lags = [this](const ServicePlan& plan) {
+      return plan.stage == ProtectionStage::Observed && plan.pending.empty() && plan.gaps.empty() &&
+             (plan.observed == Duration() || plan.since + plan.observed < began_);
+    };
+    if (!any(lags)) return {};
+    say("Waiting for the hosts to report the latest calls\n");
+    MESH_TRY_STATUS(poll("enforce", limit_, lags));
+    if (!any(lags) || run_.has("force")) return {};
+    return error(
+        Code::Timeout,
+        "the hosts have not reported the latest calls within {}, so nothing was changed; check their "
+        "agents and clocks, and repeat the command",
+        format_duration(limit_));
+  }
+
   Status await_observation(Duration length) {
     const auto too_short = [length](const ServicePlan& plan) {
       return plan.stage == ProtectionStage::Observed && plan.pending.empty() && plan.observed < length;
@@ -138,10 +155,12 @@ class ProtectRun {
     if (run_.has("dry-run")) return {};
     if (any(too_short)) {
       say(fmt::format("Waiting until the observation has lasted {}\n", format_duration(length)));
-      MESH_TRY_STATUS(poll("enforce", length + kCallerChangeDelay, too_short));
+      MESH_TRY_STATUS(poll("enforce", length + limit_, too_short));
     }
+    MESH_TRY_STATUS(await_reports());
     MESH_TRY_STATUS(
         poll("enforce", kCallerChangeDelay, [](const ServicePlan& plan) { return !plan.blockers.empty(); }));
+    MESH_TRY_STATUS(await_reports());  // a gap may have closed meanwhile
     if (!any(too_short)) return {};
     return error(Code::Timeout,
                  "the observation began again meanwhile, so nothing was changed; repeat the command");
@@ -290,6 +309,7 @@ class ProtectRun {
   Invocation& run_;
   Client& client_;
   Duration limit_;
+  WallTime began_ = wall_now();
   std::vector<ProtectedService> services_;
 };
 

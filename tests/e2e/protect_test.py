@@ -13,10 +13,11 @@ import sys
 from pathlib import Path
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from echo_clients import OpenConnection  # noqa: E402
 from harness import expect, waiter  # noqa: E402
 from mesh import ECHO, MeshHost, run_steps  # noqa: E402
 
-PORT, WEB_USER = 5432, 4001
+PORT, WEB_USER, JOB_USER = 5432, 4001, 4002
 CALL = """
 import socket, sys
 with socket.create_connection((sys.argv[1], int(sys.argv[2])), 15) as call:
@@ -58,6 +59,7 @@ class Protect:
         self.server.use_subscriptions()
         self.db.add_service_file("db", f"services: [{{name: db, port: {PORT}}}]")
         self.web.add_service_file("web", f"services: [{{name: web, process: {{user: '{WEB_USER}'}}}}]")
+        self.web.add_service_file("job", f"services: [{{name: job, process: {{user: '{JOB_USER}'}}}}]")
         self.db.host.start([sys.executable, "-c", ECHO, "0.0.0.0", str(PORT)], "db")
         self.db.enter(self.server)
         self.web.enter(self.server)
@@ -79,6 +81,21 @@ class Protect:
         plan, _ = self.as_team("db", status=7)
         expect(plan["Stage"] == "observed" and self.state() == "observed", plan)
 
+    def an_open_connection_is_seen_now(self):
+        def row():
+            return next(iter(self.server.ctl_json("flows", "--service", "db", "--since", "1s")), {})
+
+        def since():
+            return self.server.http.json("/v1/mesh/flows?service=db&since=1s")["Coverage"]["Since"]
+        wait_until("the first call", lambda: self.server.ctl_json("flows", "--service", "db"))
+        count = self.server.ctl_json("flows", "--service", "db")[0]["Count"]
+        pooled = OpenConnection(self.web, "db", PORT, WEB_USER)
+        wait_until("it is counted", lambda: row().get("Count") == count + 1)
+        opened = row()["LastSeen"]
+        wait_until("the period begins after it was opened", lambda: since() > opened)
+        expect(row().get("Count") == count + 1 and row()["LastSeen"] > opened, row())
+        pooled.process.stdin.close()
+
     def an_outside_client_blocks_it(self):
         expect(self.connects(self.monitor, self.db.host.address), "observing closed the port")
 
@@ -97,14 +114,20 @@ class Protect:
             return self.server.http.json("/v1/mesh/protect?service=db")["Gaps"]
         wait_until("a gap", lambda: any(self.web.name in gap for gap in gaps()))
         self.as_team("db", "--except", self.monitor.address, "--dry-run", status=1)
+        rules = Path(self.server.host.path("rules.yaml"))
+        rules.write_text("{kind: service-intentions, name: db, sources: [{name: web, action: allow}]}")
+        tested = self.server.ctl("intentions", "test", str(rules), "--service", "db")
+        expect(f"incomplete: the agent on {self.web.name} has stopped" in tested, tested)
         self.web.start_daemon("agent")
         wait_until("no gap", lambda: not gaps())
 
     def another_host_verifies_it(self):
+        expect(self.connects(self.web.host, "db.mesh", JOB_USER), "the job cannot call")
         plan, _ = self.as_team("db", "--except", self.monitor.address, "--for", "0s")
         probes = [(one["From"], one["Result"]) for one in plan["Probes"]]
         expect(probes == [(self.server.name, "refused")], plan)
-        expect(self.rules() == {("web", "allow"), ("*", "deny"), ("node/*", "deny")}, self.rules())
+        expect(self.rules() == {("web", "allow"), ("job", "allow"), ("*", "deny"), ("node/*", "deny")},
+               self.rules())
         expect(self.state() == "protected", self.state())
         expect(self.connects(self.web.host, "db.mesh", WEB_USER), "web is cut off")
         expect(self.connects(self.monitor, self.db.host.address), "the monitor is cut off")
@@ -124,6 +147,7 @@ class Protect:
 
     def steps(self):
         return [self.start, self.another_team_is_denied, self.the_first_run_only_observes,
+                self.an_open_connection_is_seen_now,
                 self.an_outside_client_blocks_it, self.a_stopped_caller_blocks_it,
                 self.another_host_verifies_it, self.an_entry_that_omits_the_rule_opens_nothing, self.undo]
 

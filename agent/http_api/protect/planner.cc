@@ -153,7 +153,9 @@ class ProtectPlanner {
         plan_.pending.push_back(std::move(reason));
       if (required_exposure() == Exposure::Count) plan_.since = std::max(plan_.since, host.counted_since);
     }
-    if (!is_open && plan_.pending.empty()) plan_.observed = std::max(now_ - plan_.since, Duration());
+    const bool is_dated = record_.coverage && record_.coverage->until != WallTime();
+    const WallTime until = is_dated ? record_.coverage->until : now_;
+    if (!is_open && plan_.pending.empty()) plan_.observed = std::max(until - plan_.since, Duration());
   }
 
   [[nodiscard]] std::string visible_node(const std::string& name) const {
@@ -183,7 +185,7 @@ class ProtectPlanner {
       plan_.gaps.emplace_back("the leader runs an older release, and cannot tell what it lacks");
     if (record_.coverage)
       for (const model::RecordGap& gap : record_.coverage->gaps)
-        if (!gap.paths_only)
+        if (!gap.paths_only && (gap.node.empty() || gap.service.empty()))  // callers' hosts follow below
           plan_.gaps.push_back(visible_node(gap.node) == gap.node
                                    ? gap.text
                                    : "the record of a host that ACLs hide is incomplete");
