@@ -4,6 +4,7 @@
 
 #include <map>
 #include <sstream>
+#include <utility>
 
 #include "base/text/unit_name.h"
 #include "cli/program.h"
@@ -12,11 +13,14 @@ namespace mesh::cli {
 namespace {
 
 // Empty unless systemd can load the unit.
-std::map<std::string, std::string> unit_properties(const std::string& unit) {
+Result<std::map<std::string, std::string>> unit_properties(const std::string& unit) {
   const auto shown = run_program("/usr/bin/systemctl",
                                  {"show", "--property=LoadState,Triggers,TriggeredBy,Slice", "--", unit});
+  if (!shown.ok()) return error(Code::Io, "'systemctl show {}' failed: {}", unit, shown.error().message);
+  if (shown->exit_status != 0)
+    return error(Code::Io, "'systemctl show {}' failed with status {}{}", unit, shown->exit_status,
+                 shown->err.empty() ? "" : ": " + shown->err);
   std::map<std::string, std::string> properties;
-  if (!shown.ok() || shown->exit_status != 0) return properties;
   std::istringstream lines(shown->out);
   for (std::string line; std::getline(lines, line);)
     if (const std::size_t equals = line.find('='); equals != std::string::npos)
@@ -42,21 +46,22 @@ std::string cgroup_in_slice(std::string_view slice, std::string_view unit) {
   return fmt::format("{}{}/{}", path, slice, unit);
 }
 
-std::optional<TimerJob> find_timer_job(const std::string& unit) {
+Result<std::optional<TimerJob>> find_timer_job(const std::string& unit) {
   TimerJob job{.service = unit, .timer = {}, .cgroup = {}};
   if (unit.ends_with(".timer")) {
     job.timer = unit;
-    job.service = first_unit_of_type(unit_properties(unit)["Triggers"], ".service");
+    MESH_TRY(timer, unit_properties(unit));
+    job.service = first_unit_of_type(timer["Triggers"], ".service");
   }
-  if (!job.service.ends_with(".service") || is_template_unit(job.service)) return std::nullopt;
-  auto properties = unit_properties(job.service);
-  if (properties.empty()) return std::nullopt;
+  if (!job.service.ends_with(".service") || is_template_unit(job.service)) return std::optional<TimerJob>();
+  MESH_TRY(properties, unit_properties(job.service));
+  if (properties.empty()) return std::optional<TimerJob>();
   if (job.timer.empty()) job.timer = first_unit_of_type(properties["TriggeredBy"], ".timer");
-  if (job.timer.empty()) return std::nullopt;
+  if (job.timer.empty()) return std::optional<TimerJob>();
   if (const std::string& slice = properties["Slice"]; !slice.empty())
     job.cgroup = cgroup_in_slice(slice, job.service);
   if (job.cgroup == default_cgroup_of(job.service)) job.cgroup.clear();
-  return job;
+  return std::optional(std::move(job));
 }
 
 }  // namespace mesh::cli

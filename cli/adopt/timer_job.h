@@ -5,6 +5,8 @@
 #include <string>
 #include <string_view>
 
+#include "base/result.h"
+
 namespace mesh::cli {
 
 struct TimerJob {
@@ -13,8 +15,8 @@ struct TimerJob {
   std::string cgroup;  // below the root; empty if it is the default one, where the agent expects the unit
 };
 
-// unit: a timer, or the service that it starts. Nothing: it is neither, or systemd does not respond.
-[[nodiscard]] std::optional<TimerJob> find_timer_job(const std::string& unit);
+// unit: a timer, or the service that it starts. Nothing: it is neither. Fails if `systemctl show` does.
+[[nodiscard]] Result<std::optional<TimerJob>> find_timer_job(const std::string& unit);
 
 // The control group of a unit in this slice; see systemd.slice(5). Pure.
 [[nodiscard]] std::string cgroup_in_slice(std::string_view slice, std::string_view unit);

@@ -186,7 +186,14 @@ Result<Sight> watch_unit(WatchOptions options) {
   const auto root = net::CgroupTree::find_root();
   if (!root) return error(Code::Io, "cgroup v2 is required to identify units, but is not mounted on this host");
   const net::CgroupTree tree = net::CgroupTree::read(*root);
-  const auto job = find_timer_job(options.unit.ends_with(".timer") ? options.unit : unit_meant(options.unit));
+  const auto lookup = find_timer_job(options.unit.ends_with(".timer") ? options.unit : unit_meant(options.unit));
+  // A running unit can be adopted without systemd. An idle job cannot.
+  if (const auto running = find_unit(options.unit, units_in_tree(tree)); !lookup.ok() && !running.ok()) {
+    if (options.unit.ends_with(".timer"))
+      return error(Code::Io, "cannot find the job that {} starts, because {}", options.unit, lookup.error().message);
+    return error(Code::NotFound, "{} (it may be an idle timer job, but {})", running.error().message, lookup.error().message);
+  }
+  const std::optional<TimerJob> job = lookup.ok() ? *lookup : std::nullopt;
   Sight sight;
   if (job && tree.find_unit(job->service) == nullptr) {
     sight.unit = job->service;

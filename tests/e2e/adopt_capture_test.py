@@ -159,8 +159,12 @@ class AdoptAndCapture:
 
     def an_idle_job_is_captured_for_its_next_start(self):
         systemctl, timer = Path(self.b.host.path("systemctl")), unit("nightly", "timer")
-        systemctl.write_text(SYSTEMCTL.format(timer=timer, service=unit("report"), slice=SLICE))
+        systemctl.write_text("#!/bin/sh\necho 'Failed to connect to bus' >&2; exit 1\n")
         systemctl.chmod(0o755)
+        for target in (timer, unit("report")):
+            status, out = self.adopt(self.b, target, "report", through=[*WITH_SYSTEMCTL, str(systemctl)])
+            expect(status != 0 and "Failed to connect to bus" in out, out)
+        systemctl.write_text(SYSTEMCTL.format(timer=timer, service=unit("report"), slice=SLICE))
         for target in (timer, unit("report")):
             status, out = self.adopt(self.b, target, "report", "--capture",
                                      through=[*WITH_SYSTEMCTL, str(systemctl)])
