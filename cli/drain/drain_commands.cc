@@ -10,6 +10,8 @@
 #include "cli/hints.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "model/catalog/catalog.h"
+#include "model/telemetry/flow.h"
 
 namespace mesh::cli {
 namespace {
@@ -119,6 +121,7 @@ class DrainTarget {
     }
   }
 
+  [[nodiscard]] Client& client() { return *client_; }
   [[nodiscard]] bool is_host() const { return service_.empty(); }
   [[nodiscard]] std::string name() const {
     return printable(is_host() ? status_.node : fmt::format("{} on {}", service_, status_.node));
@@ -172,6 +175,38 @@ void print_drain_caveats(const model::DrainStatus& status) {
   fmt::print(stderr, "{}", drain_members_text(status));
 }
 
+Result<std::vector<std::string>> nodes_without_agent(Client& client) {
+  MESH_TRY(checks, client.get_json("/v1/health/state/critical?stale"));
+  std::vector<std::string> nodes;
+  for (const JsonValue& check : checks.items())
+    if (check.string_at("CheckID") == model::kSerfHealth) nodes.push_back(check.string_at("Node"));
+  return nodes;
+}
+
+// Agents report a known caller once a minute, so the last minute's callers need a longer period.
+Result<model::FlowsResponse> recent_callers(Client& client, const model::DrainStatus& status) {
+  const std::string service = status.instances.size() == 1 ? status.instances.front().service : "";
+  MESH_TRY(json, client.get_json("/v1/mesh/flows?since=2m&service=" + url_escape(service)));
+  return read_response<model::FlowsResponse>(json);
+}
+
+// A preview is one reading by the target's agent. Adds what the cluster knows, and says what nobody watched.
+void print_preview_caveats(DrainTarget& target) {
+  print_drain_caveats(target.status());
+  const auto record = recent_callers(target.client(), target.status());
+  print_warnings(record.ok()
+                     ? recorded_direct_warnings(target.status(), record->direct)
+                     : std::vector{"the record of callers could not be read: " + record.error().message});
+  const auto stopped = nodes_without_agent(target.client());
+  print_warnings(stopped.ok()
+                     ? stopped_agent_warnings(*stopped)
+                     : std::vector{"the callers' agents could not be checked: " + stopped.error().message});
+  if (target.status().evidence)
+    fmt::print(stderr,
+               "note: the agent watches short calls only for a minute after each drain or preview, so a "
+               "first preview can miss them; repeat it within that minute\n");
+}
+
 Status await_drain(Invocation& run, DrainTarget& target, Duration limit) {
   if (terminal().interactive) fmt::print(stderr, "waiting for the calls to {} to finish\n", target.name());
   MESH_TRY(period, drain_quiet_period(run));
@@ -200,7 +235,7 @@ Status run_drain(Invocation& run) {
     return error(Code::Unsupported, "--strict cannot verify a drain of {}, so nothing was changed; {}",
                  target.name(), spots.front());
   if (run.has("dry-run")) {
-    print_drain_caveats(target.status());
+    print_preview_caveats(target);
     run.show(target.json(), drain_effect_text(target.status()) + "nothing was changed\n");
     return {};
   }

@@ -6,9 +6,11 @@
 #include <functional>
 #include <iterator>
 #include <map>
+#include <set>
 
 #include "base/text/time_text.h"
 #include "cli/output.h"
+#include "model/names.h"
 
 namespace mesh::cli {
 namespace {
@@ -197,6 +199,36 @@ std::string drain_members_text(const model::DrainStatus& status) {
   if (members.empty()) return {};
   return fmt::format("note: connections from the service's own members are not awaited: {}\n",
                      drain_callers_text(status, members));
+}
+
+std::vector<std::string> recorded_direct_warnings(const model::DrainStatus& status,
+                                                  const std::vector<model::DirectFlow>& recent) {
+  std::set<std::string> names;
+  for (const model::DirectFlow& flow : recent) {
+    const auto is_called = [&flow](const model::DrainInstance& row) {
+      return model::same_name(row.service, flow.destination);
+    };
+    const bool is_over = flow.open == 0 && (flow.captured || flow.refused == flow.count);
+    if (is_over || model::same_name(flow.source, flow.destination) ||
+        std::ranges::none_of(status.instances, is_called))
+      continue;
+    std::string name = flow.source.empty()
+                           ? flow.address
+                           : fmt::format("{} on {}", flow.unit.empty() ? flow.source : flow.unit, flow.node);
+    if (status.instances.size() != 1) name += " to " + flow.destination;
+    names.insert(std::move(name));
+  }
+  if (names.empty()) return {};
+  return {
+      "according to the record of callers, these clients recently bypassed the mesh to reach this or another "
+      "instance: " +
+      join_drain_names({names.begin(), names.end()})};
+}
+
+std::vector<std::string> stopped_agent_warnings(const std::vector<std::string>& nodes) {
+  if (nodes.empty()) return {};
+  return {fmt::format("the agent on {} is not running, so callers there may be missing from this preview",
+                      join_drain_names(nodes))};
 }
 
 }  // namespace mesh::cli

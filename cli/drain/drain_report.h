@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "model/service/drain.h"
+#include "model/telemetry/caller_record.h"
 
 namespace mesh::cli {
 
@@ -26,5 +27,10 @@ struct DrainObstacle {
 [[nodiscard]] std::vector<std::string> drain_warnings(const model::DrainStatus& status);
 // A line with the service's own members that still call through the mesh, or nothing.
 [[nodiscard]] std::string drain_members_text(const model::DrainStatus& status);
+
+// For a preview, which has not watched the instances itself. Each returns one warning or none.
+[[nodiscard]] std::vector<std::string> recorded_direct_warnings(const model::DrainStatus& status,
+                                                                const std::vector<model::DirectFlow>& recent);
+[[nodiscard]] std::vector<std::string> stopped_agent_warnings(const std::vector<std::string>& nodes);
 
 }  // namespace mesh::cli

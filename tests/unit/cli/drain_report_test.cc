@@ -20,6 +20,16 @@ TEST_CASE("drain report: an older agent's silence is no evidence") {
   EXPECT(mentions(drain_obstacle(status, false).value_or(DrainObstacle{}).text, "requests: 1"));
 }
 
+TEST_CASE("drain report: a preview names the recorded clients that still bypass the mesh") {
+  std::vector<model::DirectFlow> flows = {
+      {.destination = "db", .address = "10.0.0.1", .count = 1},
+      {.destination = "wiki", .address = "10.0.0.2", .count = 2, .refused = 2},
+      {.destination = "wiki", .node = "edge", .source = "front", .count = 1, .captured = true}};
+  EXPECT(recorded_direct_warnings(drained_wiki(), flows).empty());
+  flows.push_back({.destination = "wiki", .address = "10.0.0.4", .count = 1});
+  EXPECT(recorded_direct_warnings(drained_wiki(), flows).at(0).ends_with("instance: 10.0.0.4"));
+}
+
 TEST_CASE("drain report: what the agent cannot see is a warning, and fails a strict drain") {
   model::DrainStatus status = drained_wiki();
   status.evidence = model::DrainEvidence{.finished = true};
