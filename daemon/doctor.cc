@@ -1,5 +1,7 @@
 #include "daemon/doctor.h"
 
+#include <fmt/ranges.h>
+
 #include <algorithm>
 #include <set>
 #include <utility>
@@ -106,6 +108,12 @@ bool is_unverified_port(const agent::LocalState& local, const agent::LocalServic
          (found == local.found_addresses()->end() || !found->second.own_ports.contains(port));
 }
 
+// A closed port is never described without the networks that it still admits.
+void name_exceptions(const model::ServiceInstance& instance, agent::ExposureFact& fact) {
+  if (instance.exposure != model::Exposure::Mesh || instance.exposure_except.empty()) return;
+  fact.ports = fmt::format("{} (open to {})", fact.ports.empty() ? fact.where.to_string() : fact.ports, fmt::join(instance.exposure_except, ", "));
+}
+
 void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
   const auto own = net::IpAddress::parse(from.view.local.node().address);
   if (!own.ok() || own->is_loopback()) return;
@@ -113,6 +121,7 @@ void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
     if (service.in_allocation() || !dialled(from.config, service.instance)) continue;
     const auto found = from.view.local.found_addresses()->find(id);
     const auto foreign = found == from.view.local.found_addresses()->end() ? std::set<net::Address>() : found->second.foreign;
+    const std::size_t first = to.exposures.size();
     const model::Exposure exposure = service.instance.exposure;
     const std::string protectable = service.has_file_ports() ? service.instance.name : std::string();
     if (std::string why = why_unguarded(*from.mesh->steering(), agent::kProcessGuardKey, exposure); !service.ranges.empty() && !why.empty())
@@ -133,6 +142,7 @@ void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
         if (at.port == port.port && !from.mesh->steering()->has_guard_override(at) && !is_closed_service(from.view.local, at))
           to.exposures.back().bystanders.push_back(at.to_string());
     }
+    for (std::size_t i = first; i < to.exposures.size(); ++i) name_exceptions(service.instance, to.exposures[i]);
   }
 }
 

@@ -23,6 +23,7 @@ using model::ServicePlan;
 constexpr Duration kProtectHostsWait = seconds(90);  // a host learns what to watch within a minute
 constexpr Duration kProtectRequestTimeout = seconds(30);
 constexpr Duration kProtectPollInterval = milliseconds(500);
+constexpr Duration kFirstReportWait = seconds(20);
 constexpr Duration kObservationDefault = seconds(10);
 constexpr Duration kCallerChangeDelay = seconds(6);  // until the leader knows of a restart or a capture
 
@@ -54,7 +55,7 @@ class ProtectRun {
   }
 
   Status protect(std::optional<Duration> observation) {
-    MESH_TRY_STATUS(refresh("observe"));
+    MESH_TRY_STATUS(await_first_reports());
     const bool begins = any([](const ServicePlan& plan) { return plan.stage == ProtectionStage::Open; });
     if (begins || run_.has("observe")) {
       MESH_TRY(done, carry_out("observe"));
@@ -130,6 +131,18 @@ class ProtectRun {
     }
   }
 
+  // Whether calls may be audited depends on the ports, which a host reports shortly after `adopt`.
+  Status await_first_reports() {
+    const auto lacks_report = [](const ServicePlan& plan) {
+      return plan.stage == ProtectionStage::Open && !plan.pending.empty() && plan.blockers.empty();
+    };
+    MESH_TRY_STATUS(refresh("observe"));
+    if (!any(lacks_report)) return {};
+    const Duration limit = std::min(limit_, kFirstReportWait);
+    say(fmt::format("Waiting up to {} for the hosts to report their ports\n", format_duration(limit)));
+    return poll("observe", limit, lacks_report);
+  }
+
   // A job may have called just before this command. With a gap, the plan is blocked or forced anyway.
   Status await_reports() {
     const auto lags = [this](const ServicePlan& plan) {
@@ -169,7 +182,10 @@ class ProtectRun {
   // Shows the current plans and makes their changes, for all services or for none. False: only --dry-run was
   // asked for.
   Result<bool> carry_out(std::string_view step) {
-    for (const ProtectedService& service : services_) say(protect_plan_text(service.plan) + "\n");
+    std::vector<ServicePlan> plans;
+    for (const ProtectedService& service : services_)
+      say(protect_plan_text(plans.emplace_back(service.plan)) + "\n");
+    print_warnings(needless_opening_warnings(plans, run_.flags("except"), run_.has("public")));
     if (any([](const ServicePlan& plan) { return !plan.blockers.empty(); }))
       return error(Code::Conflict,
                    "nothing was changed; resolve what blocks the plan, and repeat the command");
@@ -279,7 +295,8 @@ class ProtectRun {
     for (ProtectedService& service : services_) {
       const ServicePlan& plan = service.plan;
       if (plan.is_public) {
-        say(printable(plan.service) + " has enforced intentions, and its ports stay open\n");
+        say(printable(plan.service) +
+            " is protected only against calls through the mesh; its ports stay open\n");
         continue;
       }
       MESH_TRY(probes,
@@ -288,12 +305,9 @@ class ProtectRun {
       const auto has = [&service](model::ProbeResult result) {
         return std::ranges::count(service.probes, result, &model::PortProbe::result) != 0;
       };
-      const bool is_open =
-          has(model::ProbeResult::Accepted) || std::ranges::any_of(plan.hosts, [](const auto& host) {
-            return host.exposure != model::Exposure::Mesh && !host.all_local;
-          });
+      const bool is_open = has(model::ProbeResult::Accepted) || has_open_ports(plan);
       const bool unverified = service.probes.empty() || has(model::ProbeResult::Unknown);
-      const std::string_view verdict = is_open ? "has enforced intentions, but some of its ports are open"
+      const std::string_view verdict = is_open ? "is not fully protected, because some of its ports are open"
                                        : unverified
                                            ? "is protected according to its hosts, but not fully verified"
                                            : "is protected";

@@ -105,7 +105,7 @@ class Protect:
         wait_until("the record has both",
                    lambda: named() == {"web": "rule", self.monitor.address: "exception"})
         _, said = self.as_team("db", "--dry-run", status=1)
-        expect(f"--except {self.monitor.address}" in said, said)
+        expect(f"'meshctl protect db --except {self.monitor.address}'" in said, said)
 
     def a_stopped_caller_blocks_it(self):
         self.web.daemon.stop(signal.SIGTERM, 40)
@@ -114,6 +114,10 @@ class Protect:
             return self.server.http.json("/v1/mesh/protect?service=db")["Gaps"]
         wait_until("a gap", lambda: any(self.web.name in gap for gap in gaps()))
         self.as_team("db", "--except", self.monitor.address, "--dry-run", status=1)
+        preview = self.server.host.run([self.server.programs.meshctl, "drain", "db", "--dry-run",
+                                        "--address", self.server.socket])[2]
+        expect(f"the agent on {self.web.name} is not running" in preview, preview)
+        expect(f"another instance: {self.monitor.address}" in preview and "first preview" in preview, preview)
         rules = Path(self.server.host.path("rules.yaml"))
         rules.write_text("{kind: service-intentions, name: db, sources: [{name: web, action: allow}]}")
         tested = self.server.ctl("intentions", "test", str(rules), "--service", "db")
@@ -132,6 +136,8 @@ class Protect:
         expect(self.connects(self.web.host, "db.mesh", WEB_USER), "web is cut off")
         expect(self.connects(self.monitor, self.db.host.address), "the monitor is cut off")
         expect(not self.connects(self.web.host, "db.mesh"), "a shell is admitted")
+        findings = self.db.ctl("doctor", "--json", *self.db.place, check=False)
+        expect(f"(open to {self.monitor.address}) refuses other hosts" in findings, findings)
 
     def an_entry_that_omits_the_rule_opens_nothing(self):
         entry = {"Kind": "service-intentions", "Name": "db", "Sources": [{"Name": "web", "Action": "allow"}]}
@@ -145,11 +151,20 @@ class Protect:
         expect(self.connects(self.web.host, self.db.host.address), "the port is closed")
         expect(self.state() == "open", self.state())
 
+    def observing_waits_for_a_new_service(self):
+        self.db.host.start([sys.executable, "-c", ECHO, "0.0.0.0", str(PORT + 1)], "queue")
+        self.db.add_service_file("queue", f"services: [{{name: queue, port: {PORT + 1}}}]")
+        self.db.ctl("reload")
+        wait_until("queue is registered", lambda: self.server.http.json("/v1/catalog/service/queue"))
+        said = self.server.ctl("protect", "--observe", "queue", "--yes", timeout=120)
+        expect("has not reported" not in said and "queue is being observed" in said, said)
+
     def steps(self):
         return [self.start, self.another_team_is_denied, self.the_first_run_only_observes,
                 self.an_open_connection_is_seen_now,
                 self.an_outside_client_blocks_it, self.a_stopped_caller_blocks_it,
-                self.another_host_verifies_it, self.an_entry_that_omits_the_rule_opens_nothing, self.undo]
+                self.another_host_verifies_it, self.an_entry_that_omits_the_rule_opens_nothing, self.undo,
+                self.observing_waits_for_a_new_service]
 
 
 if __name__ == "__main__":

@@ -133,8 +133,7 @@ class CallerPlanner {
     if (!flow.source.empty() && in_.rules.denies_by_name(flow.source)) {
       if (moved || ignored) return with_need(caller, CallerNeed::Nothing, "an intention denies it");
       return with_need(caller, CallerNeed::Exception,
-                       fmt::format("an intention denies it; stop it, change that rule, or use --except {}",
-                                   caller.address));
+                       "an intention denies it; stop it, change that rule, or run " + except_command(caller));
     }
     const bool allowed = !flow.source.empty() && admits(enforced, flow.source, in_.service);
     const bool is_service = !flow.source.empty() && !is_whole_host(flow.source);
@@ -170,16 +169,34 @@ class CallerPlanner {
            in_.catalog.instance_count(flow.source) == 1;
   }
 
-  static PlannedCaller unknown_caller(const PlannedCaller& caller) {
+  // Names only this service, because --except applies to every service of a command. The flag replaces the
+  // list, so the command repeats the exceptions that are stored or that a caller needs.
+  [[nodiscard]] std::string except_command(const PlannedCaller& caller) const {
+    const model::Protection stored = in_.rules.protection();
+    std::string command = "'meshctl protect " + shell_word(in_.service);
+    for (const std::string& network : in_.wanted.except) {
+      model::Protection only;
+      only.except = {network};
+      const auto needs_it = [&](const model::DirectFlow& flow) {
+        return model::same_name(flow.destination, in_.service) && is_spared(only, flow.address);
+      };
+      if (std::ranges::count(stored.except, network) != 0 || std::ranges::any_of(in_.record.direct, needs_it))
+        command += " --except " + network;
+    }
+    return fmt::format("{} --except {}'", command, caller.address);
+  }
+
+  [[nodiscard]] PlannedCaller unknown_caller(const PlannedCaller& caller) const {
     if (caller.node.empty())
       return with_need(caller, CallerNeed::Exception,
-                       fmt::format("it is not a host of the mesh; join it, or use --except {} or --public",
-                                   caller.address));
+                       fmt::format("it is not a host of the mesh; join it, or run {}, or 'meshctl protect {} "
+                                   "--public' to admit every address",
+                                   except_command(caller), shell_word(in_.service)));
     return with_need(
         caller, CallerNeed::Identify,
         fmt::format("the process is unknown; it may be in a container, or the agent on {} could not see "
-                    "it. Move it to the mesh name, or use --except {}",
-                    caller.node, caller.address));
+                    "it. Move it to the mesh name, or run {}",
+                    caller.node, except_command(caller)));
   }
 
   [[nodiscard]] PlannedCaller unmoved_caller(const PlannedCaller& caller, bool has_identity,

@@ -139,8 +139,7 @@ class ProtectPlanner {
     for (const std::string& name : hosts_) {
       const auto found = ports_.find(name);
       if (found == ports_.end()) {
-        if (!is_open || request_.step == ProtectStep::Undo)
-          plan_.pending.push_back(name + " has not reported its ports");
+        plan_.pending.push_back(name + " has not reported its ports");
         continue;
       }
       const model::HostPorts& host = *found->second;
@@ -248,7 +247,20 @@ class ProtectPlanner {
                       reason.empty() ? "an intention restricts all services" : reason));
     else if (audits && !reason.empty())
       plan_.notes.push_back(fmt::format("the audit rule admits every caller, although {}", reason));
+    note_replaced_rules(rules);
     return rules;
+  }
+
+  // An undo leaves such rules behind.
+  void note_replaced_rules(const ServiceRules::Rules& rules) {
+    NameSet sources;
+    for (const auto& [source, rule] : rules_.stored())
+      if (!rules.contains(source) && !denies_everything(rule)) sources.insert(source);
+    if (sources.empty() || !admits_every_service(rules_.compiled(rules), request_.service)) return;
+    plan_.notes.push_back(
+        fmt::format("the rules that an earlier run added for {} are deleted, because * -> {} admits these "
+                    "callers during the observation; protecting it allows the recorded callers again",
+                    name_list(sources), request_.service));
   }
 
   void observe() {

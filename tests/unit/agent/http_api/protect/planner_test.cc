@@ -161,6 +161,35 @@ TEST_CASE("a service is observed, then protected for its callers, and then opene
   EXPECT_EQ(site.rules(), Rules());
 }
 
+TEST_CASE("the advice for an outside client is a command that opens only this service to its own callers") {
+  Site site;
+  site.step();
+  for (const char* address : {"192.0.2.1", "192.0.2.2"})
+    site.record.direct.push_back({.destination = "db", .address = address, .last_seen = kNow, .count = 1});
+  const model::ServicePlan plan = site.plan({.except = Lines{"192.0.2.1", "192.0.2.99"}});
+  const auto blocked = std::ranges::find(plan.callers, CallerNeed::Exception, &model::PlannedCaller::need);
+  REQUIRE(blocked != plan.callers.end());
+  EXPECT(blocked->advice.find("'meshctl protect db --except 192.0.2.1 --except 192.0.2.2'") !=
+         std::string::npos);
+}
+
+TEST_CASE("a host that has not reported is pending before the observation too") {
+  Site site;
+  EXPECT_EQ(site.plan().pending, Lines());
+  site.record.ports.clear();
+  EXPECT_EQ(site.plan().pending, Lines{"host-1 has not reported its ports"});
+}
+
+TEST_CASE("observing again explains why it deletes the rules that an undo left") {
+  Site site;
+  site.step();
+  site.mesh_call("web");
+  site.step();
+  site.step({.step = ProtectStep::Undo});
+  EXPECT(site.step().notes.at(0).starts_with("the rules that an earlier run added for web are deleted"));
+  EXPECT(site.allows("web"));
+}
+
 TEST_CASE("a service counts as protected only once its hosts report closed ports") {
   Site site;
   site.step();
