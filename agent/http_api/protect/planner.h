@@ -16,7 +16,7 @@ namespace mesh::agent {
 enum class ProtectStep : std::uint8_t { Next, Observe, Enforce, Undo };
 
 struct ProtectRequest {
-  std::string service;
+  std::string service{};
   ProtectStep step = ProtectStep::Next;
   std::optional<bool> is_public{};  // absent: as stored, like `except`
   std::optional<std::vector<std::string>> except{};
