@@ -8,11 +8,10 @@ import hashlib
 import json
 import os
 import socket
-import sys
 from pathlib import Path
 
 from deadlines import scaled
-from harness import Failed, Http, expect, run, wait_until
+from harness import PYTHON, Failed, Http, expect, run, wait_until
 from hosts import Network
 from model import Finding
 from traffic import LIBC, lookup
@@ -87,11 +86,11 @@ class SharedSite(World):
         script = Path(__file__).with_name("backends.py").read_text()
         for node, name, port in ((self.c, "pay-api", API), (self.c, "pay-admin", ADMIN),
                                  (self.b, "ant-web", ANT)):
-            node.host.start([sys.executable, "-Sc", script, "east", json.dumps({name: [port, "http"]})], name)
+            node.host.start([PYTHON, "-Sc", script, "east", json.dumps({name: [port, "http"]})], name)
         for name, place, user in (("pay-ftp", ["", FTP_DATA], "bin"), ("pay-rmi", ["", RMI_DATA], "sys"),
                                   ("pay-php", self.php_socket, None)):
             services = json.dumps({name: [place, "http"]})
-            self.a.host.start([sys.executable, "-ISc", script, "east", services], name, user)
+            self.a.host.start([PYTHON, "-ISc", script, "east", services], name, user)
         self.a.add_service_file("base", json.dumps({"services": [
             {"name": "edge", "ingress": [{"gateway": "0.0.0.0"}]},
             {"name": "pay-door", "ingress": [{"bind": f"0.0.0.0:{INGRESS}", "service": "pay-api"}]},
