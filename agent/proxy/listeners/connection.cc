@@ -485,17 +485,17 @@ void Connection::add_open_flows(OpenFlows& flows) const {
     if (http_->origin().is_exposed()) return;
     for (const HttpCall* call : http_->running())
       if (!call->current().instance.empty() && (call->awaits_response() || call->status() != 0))
-        flows.add(http_->origin().source.text(), call->service().text(), is_granted(call->stages().access.state), flow_request(call->request().head.method_text, call->request().path));
+        flows.add(http_->origin().source, call->service().text(), is_granted(call->stages().access.state), flow_request(call->request().head.method_text, call->request().path));
     return;
   }
   if (instance_.empty()) return;
-  if (relay_ && !request_) return flows.add(source_.text(), destination_.text(), is_granted(admission_));
+  if (relay_ && !request_) return flows.add(source_, destination_.text(), is_granted(admission_));
   // Without a relay, it is a UDP tunnel, a dial or a rejection.
   if (!relay_ && find_instance(*worker_.snapshot(), instance_) == nullptr) return;
   const model::Decision decision = authorize_now();
   if (!decision.allowed) return;
-  if (!request_) return flows.add(source_.text(), destination_.text(), decision.granted);
-  flows.add(source_.text(), destination_.text(), decision.granted, flow_request(request_->method, request_->path));
+  if (!request_) return flows.add(source_, destination_.text(), decision.granted);
+  flows.add(source_, destination_.text(), decision.granted, flow_request(request_->method, request_->path));
 }
 
 // A UDP tunnel is not a call: it stays open while idle, and its delivery notes each datagram.

@@ -7,23 +7,24 @@
 #include <string_view>
 
 #include "agent/proxy/telemetry/flow_tally.h"
-#include "model/peering/service_key.h"
+#include "model/peering/qualified_name.h"
 #include "model/telemetry/path_template.h"
 
 namespace mesh::proxy {
 
 class OpenFlows {
  public:
-  void add(std::string_view source, std::string_view destination, bool granted, FlowRequest request = {}) {
+  void add(const model::CallerName& source, std::string_view destination, bool granted,
+           FlowRequest request = {}) {
     key_.destination = destination;
-    key_.source = source;
+    key_.source = source.text();
     key_.method = request.method;
     key_.verdict = granted ? model::Verdict::Granted : model::Verdict::Allowed;
     key_.path.clear();
     if (!request.path.empty()) model::append_path_template(key_.path, request.path);
     if (keys_.contains(key_)) return;
     // As in the tally, callers in other sites must leave room for local ones.
-    if (keys_.size() < (model::is_peer_key(source) ? kFlowsTalliedMax / 2 : kFlowsTalliedMax))
+    if (keys_.size() < (source.is_remote() ? kFlowsTalliedMax / 2 : kFlowsTalliedMax))
       keys_.insert(key_);
     else
       ++left_out_;
