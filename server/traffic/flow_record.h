@@ -64,7 +64,7 @@ class FlowRecord {
     std::string unit;
     bool same_host = false;
     std::string source;
-    friend auto operator<=>(const DirectKey&, const DirectKey&) = default;
+    friend auto operator<=>(const DirectKey&, const DirectKey&) = default;  // NOLINT(modernize-use-nullptr)
   };
   struct DirectRow {
     MergedCounts counts;

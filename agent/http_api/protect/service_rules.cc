@@ -111,7 +111,8 @@ ServiceRules::Rules ServiceRules::restored() const {
   std::erase_if(rules, [](const auto& row) {
     const Intention& rule = row.second;
     if (rule.protection) return rule.protection->earlier_action == EarlierAction::None;
-    return rule.description == added_description(rule) || rule.description == copied_description(rule);
+    const bool was_added = rule.description == added_description(rule);
+    return was_added || rule.description == copied_description(rule);
   });
   const auto wildcard = rules.find(kEveryService);
   if (wildcard == rules.end() || !wildcard->second.protection) return rules;
