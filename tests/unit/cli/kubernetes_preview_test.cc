@@ -35,7 +35,8 @@ Result<Preview> preview(const Shop& shop, const std::string& name = "shop") {
               R"("endpoints":[{"addresses":["10.1.0.2"]},{"addresses":["192.0.2.1"],"conditions":{"ready":)" +
                   fmt::to_string(shop.outsider_is_ready) +
                   R"(}}],"ports":[)"
-                  R"({"name":"http","port":8080},{"name":"https","port":8443},{"name":"dns","port":5353}])",
+                  R"({"name":"http","port":8080},{"name":"https","port":8443},)"
+                  R"({"name":"dns","port":5353,"protocol":"UDP"}])",
               R"("labels":{"kubernetes.io/service-name":"web"})"),
        object("Pod", "shop", "web-a",
               R"("status":{"podIPs":[{"ip":"10.1.0.2"}]},"spec":{)" + shop.pod_spec + "}",
