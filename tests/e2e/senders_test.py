@@ -158,7 +158,8 @@ class Senders:
 
         def is_captured():
             command = ["bash", "-c", f"exec 3<>/dev/udp/{to}/514; ss -Hun"]
-            return f"{self.address}:514" in self.a.host.run(command, user=STRANGER)[1]
+            peers = [word for word in self.a.host.run(command, user=STRANGER)[1].split() if ":514" in word]
+            return any(peer.startswith("127.") for peer in peers)  # the instance's mesh address
         eventually("the capture applies", is_captured)
         with self.stopped_agent():
             for protocol in ("tcp", "udp"):
