@@ -117,8 +117,8 @@ def batches():
         story("a batch is one change by its author", put("", "config", entry("a", "kept")),
               put("", BATCH, swap, True, token="@team"), has("b", "kept"), one_change(2),
               get("", "connect/intentions/exact?source=b&destination=db", {"UpdatedBy": Text("with token")}),
-              does("the leader logs each rule", lambda: expect(
-                  "change=delete source=a destination=db" in server.daemon.log_text(), "it is not logged"))),
+              does("the leader logs each rule",
+                   lambda: server.daemon.await_log("change=delete source=a destination=db"))),
         story("it is undone as a whole", ctl("", "history undo @change --why test"), has("a", "kept"),
               one_change(2)),
         story("or not at all",
@@ -154,5 +154,6 @@ def commands():
 with Suite() as suite:
     server = Host(suite, "s", 1).be_first("deny")
     other = Host(suite, "a", 2, tokens={"operator": suite.kept["root"]}).join(server)
-    suite.run(other.socket, [concurrent_clients_see_one_order, *compare_and_set()])
+    suite.run(other.socket, compare_and_set())
     suite.run(server.socket, [*batches(), *commands()])
+    suite.run(other.socket, [concurrent_clients_see_one_order])  # last: its writes exhaust the log's rate limit

@@ -303,7 +303,7 @@ class Abuse:
             kept += own
             shares.append(len(own))
         expect(len(silent(kept)) == len(kept), "idle connections were closed before their time")
-        expect(any(f"uid {user}" in self.dev.log_text() for user in USERS), "the log names no offender")
+        wait_until("the log names an offender", lambda: any(f"uid {user}" in self.dev.log_text() for user in USERS), 30)
         if self.full:
             wait_until("idle connections are closed", lambda: not silent(kept), Fixed(IDLE_SECONDS + PATIENCE), pause=1)
         return f"of {self.sizes.idle:,} four users keep {shares}, the rest got 429"

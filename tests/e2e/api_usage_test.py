@@ -238,7 +238,7 @@ class OneGateway(Gateways):
         page = self.agent.http.call("GET", "/metrics")[2].decode()
         expect('meshd_api_invalid_requests_total{api="pets",operation="getPet"} 1' in page, "no violation")
         expect('consumer="acme",result="quota_exceeded"} 2' in page, "no rejections in the metrics")
-        expect("api=pets operation=getPet consumer=free" in self.agent.daemon.log_text(), "no access log")
+        self.agent.daemon.await_log("api=pets operation=getPet consumer=free")
         expect("getPet" in self.agent.ctl("api", "usage", "pets"), "no operation in the table")
 
     def invalid_requests_use_the_rate(self):

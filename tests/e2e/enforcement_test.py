@@ -115,7 +115,7 @@ class Test:
         self.list.write_text("egress msh other\n" + valid)
         self.boot()
         expect(self.outbound(SHOP) == REFUSED, "a typo disabled the other policies")
-        expect("line 1" in self.a.steer.complaints(), self.a.steer.log_tail())
+        wait_until("a complaint about the line", lambda: "line 1" in self.a.steer.complaints(), 30)
         self.list.write_text(valid)
 
     def unit_starts_without_helper(self):

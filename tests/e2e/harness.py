@@ -178,6 +178,10 @@ class Daemon:
         with open(self.log_path, errors="replace") as log:
             return log.read()
 
+    def await_log(self, text):
+        """A thread writes the log, so a line can appear after the response to the request that caused it."""
+        wait_until(f"the log line {text!r}", lambda: text in self.log_text(), 30)
+
     def complaints(self, lines=12):
         """The last warnings and errors that meshd wrote (levels as journald knows them, docs in base/telemetry/log.h)."""
         return "".join([line for line in self.log_text().splitlines(keepends=True) if re.match(r"<[0-4]>", line)][-lines:])

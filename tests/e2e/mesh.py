@@ -167,8 +167,8 @@ class MeshHost:
         self.start_daemon("agent", **how)
 
     def reload(self):
-        """What systemctl reload does."""
-        self.daemon.process.send_signal(signal.SIGHUP)
+        """What systemctl reload does. It returns once the agent has applied the files."""
+        self.http.put("/v1/agent/reload")
 
     def kill(self):
         self.daemon.process.kill()

@@ -61,9 +61,6 @@ class Test:
     def findings(self):
         return json.loads(self.b.ctl("doctor", "--json", check=False))["Findings"]
 
-    def reload(self):
-        self.b.http.put("/v1/agent/reload")
-
     def expect_orders(self):
         eventually("orders has its identity", lambda: self.calls_db("daemon"))
         eventually("port 80 leads to orders", lambda: self.reaches("orders", 8080))
@@ -111,11 +108,11 @@ class Test:
 
     def reload_and_restart(self):
         self.b.remove_service_file("settings")
-        self.reload()
+        self.b.reload()
         expect("Process" not in self.b.http.json("/v1/agent/service/orders-1"), "the process rule remains")
         eventually("the ports open", lambda: self.is_open(8080) and self.is_open(8085))
         self.b.add_service_file("settings", SETTINGS)
-        self.reload()
+        self.b.reload()
         self.expect_orders()
         self.b.daemon.stop(signal.SIGTERM, 40)
         self.b.start_daemon("agent")
@@ -145,12 +142,12 @@ class Test:
         self.b.remove_service_file("settings")
         self.b.add_service_file("orders", "services: [{name: orders, id: orders-1, port: 8080, "
                                           "process: {user: daemon}, protocol: http, exposure: mesh}]")
-        self.reload()
+        self.b.reload()
         warning = self.register("orders", 8080, ID="orders-1").get("x-mesh-warning", "")
         expect("service_settings" in warning, f"the warning is {warning!r}")
         expect(self.b.http.json("/v1/agent/service/orders-1")["Process"] == {"User": "daemon"}, "no rule")
         self.expect_orders()
-        self.reload()
+        self.b.reload()
         self.expect_orders()
 
 

@@ -88,7 +88,7 @@ class Successors:
         self.b.add_service_file("settings", "node: renamed\nlimits: {proxy_threads: 1}\nservices: [{name: later, port: 9000}]\n")
         self.managers[self.b].replace()
         wait_until("the node still writes to the catalog", lambda: self.a.dig("later.mesh"), 30)
-        expect("keeps the name that it joined with" in self.b.daemon.log_text(), self.b.daemon.log_tail())
+        self.b.daemon.await_log("keeps the name that it joined with")
         listeners = self.b.host.run(["ss", "-Hltn", "sport", "=", ":8303"])[1].splitlines()
         expect(len(listeners) == 1, f"one worker, and at the mesh port: {listeners}")
         return "with fewer workers no socket is left that nobody serves; with another host name the node keeps its own"

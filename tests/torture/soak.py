@@ -139,7 +139,7 @@ class Soak:
             self.counts["stopped"] += 1
         else:
             agent.set_service(self.rng.randrange(1000))
-            agent.reload()
+            agent.daemon.process.send_signal(signal.SIGHUP)  # it may not serve its socket yet
             self.counts["changed"] += 1
 
     def lose_packets(self, percent):
