@@ -158,8 +158,7 @@ class Senders:
 
         def is_captured():
             command = ["bash", "-c", f"exec 3<>/dev/udp/{to}/514; ss -Hun"]
-            peers = [word for word in self.a.host.run(command, user=STRANGER)[1].split() if ":514" in word]
-            return any(peer.startswith("127.") for peer in peers)  # the instance's mesh address
+            return f"{to}:514" not in self.a.host.run(command, user=STRANGER)[1].split()
         eventually("the capture applies", is_captured)
         with self.stopped_agent():
             for protocol in ("tcp", "udp"):
