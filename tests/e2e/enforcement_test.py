@@ -115,7 +115,7 @@ class Test:
         self.list.write_text("egress msh other\n" + valid)
         self.boot()
         expect(self.outbound(SHOP) == REFUSED, "a typo disabled the other policies")
-        wait_until("a complaint about the line", lambda: "line 1" in self.a.steer.complaints(), 30)
+        wait_until("a complaint about the line", lambda: "line 1" in self.a.steer.complaints())
         self.list.write_text(valid)
 
     def unit_starts_without_helper(self):

@@ -7,6 +7,7 @@ networks and the mesh itself reach it.
 
 import json
 import os
+import signal
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
@@ -33,8 +34,9 @@ Server(("::", int(sys.argv[1])), Hello).serve_forever()
 
 DIAL = """
 import socket, sys
+timeout = float(sys.argv[3]) if sys.argv[3:] else 3
 try:
-    print(socket.create_connection((sys.argv[1], int(sys.argv[2])), 3).recv(9).decode())
+    print(socket.create_connection((sys.argv[1], int(sys.argv[2])), timeout).recv(9).decode())
 except OSError as failure:
     print(failure.strerror or failure)
 """
@@ -127,7 +129,8 @@ class Test:
 
     def a_typing_error(self):
         """As in any other word of the configuration: all of it is refused, and what was in force stays."""
-        self.declare(exposure="msh")
+        self.a.add_service_file("db", f"services: [{{name: db, port: {PORT}, exposure: msh}}]\n")
+        self.a.daemon.process.send_signal(signal.SIGHUP)  # reload() requires valid files
         said = wait_until("the log tells of it", lambda: [line for line in self.a.daemon.log_text().splitlines() if "msh" in line])[0]
         expect("db.yaml:1:" in said and self.from_outside() == {"Connection refused"}, said)
         return said
