@@ -6,6 +6,7 @@
 With a steering mode, it adds the steps that depend on timeouts.
 """
 
+import contextlib
 import os
 import re
 import signal
@@ -112,6 +113,14 @@ class Test(CapturingMesh):
         self.start_service(service)
         self.await_result(service, "200")
 
+    @contextlib.contextmanager
+    def port_refuses(self, service):
+        """The agent dials a port that shows no listener, so it would reach one that opens in between."""
+        host, rule = self.host_of(service), f"tcp dport {PORTS[service]} reject with tcp reset"
+        host.run(["nft", f"table inet test {{ chain in {{ type filter hook input priority 0; {rule}; }}; }}"])
+        yield
+        host.run(["nft", "delete table inet test"])
+
     def start(self):
         def pinned(name, **more):
             return {"name": name, "port": PORTS[name], "dialed_directly": True, **more}
@@ -146,7 +155,9 @@ class Test(CapturingMesh):
             self.expect_result(service, REFUSED)
             for other in PORTS.keys() - {service}:
                 self.expect_result(other, "200")
-            self.revive(service)
+            with self.port_refuses(service):
+                self.start_service(service)
+            self.await_result(service, "200")
             connections = self.running[service].log_text().count("accepted")
             expect(connections == 1, f"{service} got {connections} connections for one call")
 

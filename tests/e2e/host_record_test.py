@@ -91,7 +91,7 @@ class HostRecord:
         return group.inside([*as_user(JOBS_USER if group is self.jobs else None), *command])
 
     def dial(self, port=DB, group=None):
-        command = [PYTHON, "-c", DIAL, self.db.host.address, str(port)]
+        command = [PYTHON, "-c", DIAL, self.db.host.address, str(port), "20"]
         return self.caller.host.run(self.in_group(group, command) if group else command)[1].strip()
 
     def hold(self):
@@ -114,6 +114,10 @@ class HostRecord:
             expect(all(ports[0].get(key) == value for key, value in wanted.items()), ports)
             return ports[0]
         return eventually(f"{service} has {wanted}", found)
+
+    def await_counted_since(self):
+        """A report lacks the time if meshd-steer was slow to respond."""
+        return eventually("the date", lambda: self.await_ports(Exposure="count").get("CountedSince"))
 
     def await_row(self, **wanted):
         def found():
@@ -171,7 +175,8 @@ class HostRecord:
     def older_connection(self):
         self.hold()
         self.protect("observed")
-        expect(self.await_ports(Exposure="count", Declared="open").get("CountedSince"), "it is not dated")
+        self.await_ports(Exposure="count", Declared="open")
+        self.await_counted_since()
         self.await_row(Unit="jobs.service", Source=f"node/{self.caller.name}", Open=1, Captured=None)
         said = self.warnings(self.db, "exposure")
         expect(f"1 from {self.caller.host.address}" in said, said)
@@ -248,7 +253,7 @@ class HostRecord:
         expect(self.dial(OTHER) == "hello", "the local port of the same number is closed")
 
     def closed_port(self):
-        since = self.await_ports(Exposure="count")["CountedSince"]
+        since = self.await_counted_since()
         self.protect("protected", Except=[self.caller.host.address])
         self.await_ports(Exposure="mesh", Declared="open", CountedSince=since)
         expect(self.dial() == "hello", "an excepted host is refused")

@@ -4,6 +4,7 @@ Every host runs its own meshd-steer and meshd with folders of its own; programs 
 socket, DNS through its ordinary resolver.
 """
 
+import contextlib
 import json
 import os
 import signal
@@ -231,6 +232,9 @@ class Servers:
 class Capture:
     """Everything that crosses a network's bridge, until stop(); for saying what is not in it."""
 
+    SO_RCVBUFFORCE = 33
+    QUEUED_PACKETS_MAX = 20_000  # more than the receive buffer holds
+
     def __init__(self, network):
         self.data = bytearray()
         self.packets = 0
@@ -247,17 +251,22 @@ class Capture:
         if libc.setns(namespace, 0x40000000) != 0:  # this thread only
             return
         tap = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x0003))
+        tap.setsockopt(socket.SOL_SOCKET, self.SO_RCVBUFFORCE, 4 << 20)
         tap.settimeout(0.1)
         self.ready.set()
         while not self.ended.is_set():
-            try:
-                packet = tap.recv(65535)
-            except TimeoutError:
-                continue
-            self.packets += 1
-            self.data += packet
+            with contextlib.suppress(TimeoutError):
+                self.read_packet(tap)
+        tap.setblocking(False)  # on a busy machine, the last packets are still queued
+        with contextlib.suppress(BlockingIOError):
+            for _ in range(self.QUEUED_PACKETS_MAX):
+                self.read_packet(tap)
         tap.close()
         os.close(namespace)
+
+    def read_packet(self, tap):
+        self.data += tap.recv(65535)
+        self.packets += 1
 
     def stop(self):
         self.ended.set()

@@ -82,18 +82,18 @@ class Protect:
         expect(plan["Stage"] == "observed" and self.state() == "observed", plan)
 
     def an_open_connection_is_seen_now(self):
-        def row():
-            return next(iter(self.server.ctl_json("flows", "--service", "db", "--since", "1s")), {})
+        def rows_with_it():
+            rows = self.server.ctl_json("flows", "--service", "db", "--since", "1s")
+            return [row for row in rows if row["Count"] == count + 1]
 
         def since():
             return self.server.http.json("/v1/mesh/flows?service=db&since=1s")["Coverage"]["Since"]
         wait_until("the first call", lambda: self.server.ctl_json("flows", "--service", "db"))
         count = self.server.ctl_json("flows", "--service", "db")[0]["Count"]
         pooled = OpenConnection(self.web, "db", PORT, WEB_USER)
-        wait_until("it is counted", lambda: row().get("Count") == count + 1)
-        opened = row()["LastSeen"]
+        opened = wait_until("it is counted", rows_with_it)[0]["LastSeen"]
         wait_until("the period begins after it was opened", lambda: since() > opened)
-        expect(row().get("Count") == count + 1 and row()["LastSeen"] > opened, row())
+        wait_until("it is seen again", lambda: any(row["LastSeen"] > opened for row in rows_with_it()))
         pooled.process.stdin.close()
 
     def an_outside_client_blocks_it(self):
@@ -124,6 +124,7 @@ class Protect:
         expect(f"incomplete: the agent on {self.web.name} has stopped" in tested, tested)
         self.web.start_daemon("agent")
         wait_until("no gap", lambda: not gaps())
+        wait_until("web reaches db again", lambda: self.connects(self.web.host, "db.mesh", WEB_USER))
 
     def another_host_verifies_it(self):
         expect(self.connects(self.web.host, "db.mesh", JOB_USER), "the job cannot call")

@@ -110,6 +110,7 @@ class UdpCapture:
         self.b.join(self.a.ctl("token", "join").strip())
         self.b.start_steer("--mode", "nftables")
         self.b.start_daemon("agent")
+        eventually("the second host steers", lambda: self.b.dig("snmp.mesh"))
         eventually("both addresses are captured",
                    lambda: self.run(self.a, RECONNECT, self.b_ip)[0] != "connected")
         eventually("both instances reply", lambda: self.polls(f"{self.a_ip}=a", f"{self.b_ip}=b"))

@@ -15,6 +15,7 @@ namespace mesh::proxy::udp_test {
 using model::IntentionAction;
 
 const net::Address kLogs{net::IpAddress::v4(0x7f800002), 514};
+const ProxyLimits kShortReplyWait{.udp_reply_wait = milliseconds(100)};
 
 struct Senders final : DatagramSource {
   void start(net::Loop&, DatagramReceiver& to) override { receiver = &to; }
@@ -52,9 +53,10 @@ struct Application {
 
 // web runs on host a. Each host has an instance of logs, but a knows only those given to offer().
 struct UdpHosts {
-  explicit UdpHosts(const ProxyLimits& limits = {.udp_reply_wait = milliseconds(100)})
+  explicit UdpHosts(const ProxyLimits& limits = kShortReplyWait) : UdpHosts(limits, limits) {}
+  UdpHosts(const ProxyLimits& limits, const ProxyLimits& limits_of_b)
       : a(loop, pool, authority, 41, limits, &senders, folder.file("host-41")),
-        b(loop, pool, authority, 42, limits, nullptr, folder.file("host-42")),
+        b(loop, pool, authority, 42, limits_of_b, nullptr, folder.file("host-42")),
         c(loop, pool, authority, 43, limits) {
     a.next.portless = table_of<PortlessNames>({{kLogs.ip, ServiceName::local("logs")}});
     a.next.processes = std::make_shared<const ProcessRules>(std::vector<ProcessRule>{{"web", 1000}});
@@ -347,12 +349,17 @@ struct Successor {
 };
 
 TEST_CASE("udp: a flow keeps its port and its instance when an agent is replaced") {
-  UdpHosts hosts;
-  Host* replaced = &hosts.a;
-  Application* application = &hosts.on_b;
+  bool replaces_destination = false;
+  bool is_local = false;
   SUBCASE("the source") {}
-  SUBCASE("the destination") { replaced = &hosts.b; }
-  SUBCASE("the agent of both") {
+  SUBCASE("the destination") { replaces_destination = true; }
+  SUBCASE("the agent of both") { is_local = true; }
+  // A destination that stays must hold the replies until the new source has connected, however slow that is.
+  UdpHosts hosts(kShortReplyWait,
+                 replaces_destination ? kShortReplyWait : ProxyLimits{.udp_reply_wait = hours(1)});
+  Host* replaced = replaces_destination ? &hosts.b : &hosts.a;
+  Application* application = &hosts.on_b;
+  if (is_local) {
     application = &hosts.on_a;
     hosts.offer({hosts.a.endpoint("logs-1")});
   }
