@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "cli/commands/policy.h"
+#include "model/plan/intention_file.h"
 #include "model/plan/intention_requests.h"
 #include "model/plan/policy_file.h"
 #include "model/policy/service_intentions.h"
@@ -13,6 +14,17 @@ namespace mesh::cli {
 namespace {
 
 constexpr int kIntentionEditAttempts = 8;
+
+Error entry_conflict(const std::string& destination) {
+  return error(Code::Conflict, "{}/{} was modified concurrently; review it again with --diff",
+               model::kServiceIntentions, destination);
+}
+
+// An empty batch changes nothing, and older agents and servers reject it.
+bool accepts_batches(Client& client, const std::string& destination) {
+  const auto request = model::request_for({.destination = destination}, url_escape(destination));
+  return request.ok() && client.call(net::HttpMethod::Put, request->path, request->body).ok();
+}
 
 model::Intention deleted_pair(const model::IntentionDeleteCommand& deletion) {
   return {.source = deletion.source, .destination = deletion.destination};
@@ -56,19 +68,51 @@ bool IntentionWriter::is_done(const model::Intention& rule) const { return done_
 
 Status IntentionWriter::write_batch(const model::IntentionBatchCommand& batch) {
   const auto request = model::request_for(batch, url_escape(batch.destination));
-  if (!request.ok()) return write_singly(batch);
+  if (!request.ok()) return write_in_parts(batch);
   const auto response = client_.call(net::HttpMethod::Put, request->path, request->body);
   if (!response.ok()) {
-    const bool older_agent = client_.last_status() == 404;
-    if (older_agent || response.error().cause == ErrorCause::NoAtomicWrite) return write_singly(batch);
+    if (client_.last_status() == 404) return write_singly(batch);  // an older agent
+    if (response.error().cause == ErrorCause::NoAtomicWrite) return write_in_parts(batch);
     return Status(response.error()).context("while writing the intentions of {}", batch.destination);
   }
-  if (!response->body.starts_with("true"))
-    return error(Code::Conflict, "{}/{} was modified concurrently; review it again with --diff",
-                 model::kServiceIntentions, batch.destination);
+  if (!response->body.starts_with("true")) return entry_conflict(batch.destination);
   for (const model::IntentionUpsertCommand& one : batch.writes) done_.insert(pair_name(one.intention));
   for (const model::IntentionDeleteCommand& one : batch.deletions) done_.insert(pair_name(deleted_pair(one)));
   return {};
+}
+
+// Only the first part can be conditional on the entry's index, so the result is read back.
+Status IntentionWriter::write_in_parts(const model::IntentionBatchCommand& batch) {
+  const std::size_t count = batch.writes.size() + batch.deletions.size();
+  if (count <= 1 || !accepts_batches(client_, batch.destination)) return write_singly(batch);
+  model::IntentionBatchCommand first{.destination = batch.destination, .cas = batch.cas};
+  model::IntentionBatchCommand second{.destination = batch.destination};
+  std::size_t taken = 0;
+  for (const auto& one : batch.writes) (taken++ < count / 2 ? first : second).writes.push_back(one);
+  for (const auto& one : batch.deletions) (taken++ < count / 2 ? first : second).deletions.push_back(one);
+  MESH_TRY_STATUS(write_batch(first));
+  MESH_TRY_STATUS(write_batch(second));
+  return batch.cas ? confirm_entry(batch) : Status();
+}
+
+Status IntentionWriter::confirm_entry(const model::IntentionBatchCommand& batch) {
+  MESH_TRY(present, present_intentions(client_));
+  const auto pairs_in = [&batch](std::span<const model::Intention> rules) {
+    std::set<std::string> pairs;
+    for (const model::Intention& rule : rules)
+      if (model::same_name(rule.destination, batch.destination))
+        pairs.insert(model::fold_name(pair_name(rule)));
+    return pairs;
+  };
+  std::set<std::string> wanted = pairs_in(stored_);
+  for (const model::IntentionUpsertCommand& one : batch.writes) {
+    if (change_of(one.intention, present).kind != model::PolicyChange::Kind::Same)
+      return entry_conflict(batch.destination);
+    wanted.insert(model::fold_name(pair_name(one.intention)));
+  }
+  for (const model::IntentionDeleteCommand& one : batch.deletions)
+    wanted.erase(model::fold_name(pair_name(deleted_pair(one))));
+  return pairs_in(present) == wanted ? Status() : entry_conflict(batch.destination);
 }
 
 Status IntentionWriter::write_singly(const model::IntentionBatchCommand& batch) {

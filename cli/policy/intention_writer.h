@@ -35,7 +35,9 @@ class IntentionWriter {
 
  private:
   Status write_batch(const model::IntentionBatchCommand& batch);
+  Status write_in_parts(const model::IntentionBatchCommand& batch);
   Status write_singly(const model::IntentionBatchCommand& batch);
+  Status confirm_entry(const model::IntentionBatchCommand& batch);
 
   Client& client_;
   std::span<const model::Intention> stored_;

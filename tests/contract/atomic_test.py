@@ -75,6 +75,37 @@ def racing_files_do_not_mix(agent):
                f"{statuses}: {found}")
 
 
+def racing_large_entries_do_not_mix(agent):
+    """Replacing more than 1,024 rules takes several commands."""
+    def by_api(sides):
+        def status(numbered):
+            http = (server, other)[numbered[0]].socket.http
+            return http.call("PUT", "/v1/config", json.dumps(numbered[1]))[0]
+        with ThreadPoolExecutor(2) as pool:
+            return [status == 200 for status in pool.map(status, enumerate(sides))]
+
+    def by_files(sides):
+        files = [write(suite.path(f"{number}.json"), json.dumps(side)) for number, side in enumerate(sides)]
+        return [status == 0 for status in together([f"apply -f {path}" for path in files])]
+
+    def sources(of):
+        return sorted(source["Name"] for source in of["Sources"])
+
+    sides = [entry(*(f"{side}-{number}" for number in range(20)), name="large") for side in "lr"]
+    for race in (by_api, by_files):
+        put("", "config", entry(*(f"old-{number}" for number in range(1030)), name="large"))(agent)
+        succeeded = race(sides)
+        found = sources(get("", "config/service-intentions/large")(agent))
+        expect(any(ok and found == sources(side) for ok, side in zip(succeeded, sides)),
+               f"{race.__name__}: {succeeded}: {found}")
+
+
+def deleted_objects_stay_deleted():
+    return story("an update does not recreate a deleted token",
+                 put("", "acl/token", {}, {"AccessorID": Keep("gone")}), delete("", "acl/token/@gone", True),
+                 put("", "acl/token/@gone", {"Description": "back"}, status=404))
+
+
 def racing_short_forms_all_add(agent):
     put("", "config", entry("start"))(agent)
     files = [write(suite.path(f"{caller}.yaml"), f"services: [{{name: db, allow: [{caller}]}}]")
@@ -148,6 +179,7 @@ def commands():
         story("and so does config edit", ctl("", "config edit service-intentions db --yes"), has("y", "z"),
               one_change(2)),
         racing_files_do_not_mix, racing_short_forms_all_add, racing_grants_are_not_lost,
+        deleted_objects_stay_deleted(), racing_large_entries_do_not_mix,
     ]
 
 
@@ -156,4 +188,5 @@ with Suite() as suite:
     other = Host(suite, "a", 2, tokens={"operator": suite.kept["root"]}).join(server)
     suite.run(other.socket, compare_and_set())
     suite.run(server.socket, [*batches(), *commands()])
-    suite.run(other.socket, [concurrent_clients_see_one_order])  # last: its writes exhaust the log's rate limit
+    # Last, because its writes exhaust the log's rate limit.
+    suite.run(other.socket, [concurrent_clients_see_one_order])

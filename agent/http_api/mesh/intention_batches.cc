@@ -8,6 +8,7 @@
 #include "agent/http_api/mesh/fresh_view.h"
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/routes.h"
+#include "model/policy/service_intentions.h"
 #include "model/rpc/intention_batch.h"
 #include "net/url.h"
 
@@ -71,6 +72,73 @@ void write_requested_batch(std::unique_ptr<Call> call) {
   agent::apply(std::move(call), model::make_command(std::move(*batch)));
 }
 
+class SteppedWrite {
+ public:
+  using Ptr = std::unique_ptr<SteppedWrite>;
+
+  SteppedWrite(std::unique_ptr<Call> call, std::vector<model::IntentionBatchCommand> steps,
+               net::HttpResponse response)
+      : call_(std::move(call)),
+        steps_(std::move(steps)),
+        response_(std::move(response)),
+        destination_(steps_.front().destination),
+        index_(index_in(call_->view())) {}
+
+  static void send(Ptr self) {
+    Call& call = *self->call_;
+    model::IntentionBatchCommand& batch = self->steps_[self->done_];
+    batch.cas = self->index_;
+    batch.by = user_of(call);
+    model::Command command = model::make_command(std::move(batch));
+    command.by = user_of(call);
+    call.servers().apply(std::move(command), call.caller().token, call.deadline(kWriteTime),
+                         [self = std::move(self)](const Result<model::CommandResult>& result) mutable {
+                           on_result(std::move(self), result);
+                         });
+  }
+
+ private:
+  static void on_result(Ptr self, const Result<model::CommandResult>& result) {
+    if (!result.ok()) return self->fail(result.error());
+    if (!result->applied) return self->fail(self->conflict());
+    Call& call = *self->call_;
+    if (++self->done_ == self->steps_.size()) return call.reply(std::move(self->response_));
+    call.parts().catch_up.await(
+        result->index, call.deadline(kReadTime),
+        [self = std::move(self), written = result->index](const Result<AgentViewPtr>& view) mutable {
+          on_view(std::move(self), written, view);
+        });
+  }
+
+  // A step either changes nothing or raises the entry's index as raise_entry_indexes() does.
+  static void on_view(Ptr self, std::uint64_t written, const Result<AgentViewPtr>& view) {
+    if (!view.ok()) return self->fail(view.error());
+    const std::uint64_t index = self->index_in(**view);
+    const bool unchanged = index == self->index_ && index != 0;
+    if (!unchanged && index != std::max(written, self->index_ + 1)) return self->fail(self->conflict());
+    self->index_ = index;
+    send(std::move(self));
+  }
+
+  [[nodiscard]] std::uint64_t index_in(const AgentView& view) const {
+    return model::entry_index(view.catalog.intentions_to(destination_));
+  }
+  [[nodiscard]] Error conflict() const {
+    return error(Code::Conflict, "{}/{} was modified concurrently; write it again", model::kServiceIntentions,
+                 destination_);
+  }
+  void fail(const Error& why) {
+    call_->fail(why.reworded("{} ({} of {} steps were written)", why.message, done_, steps_.size()));
+  }
+
+  std::unique_ptr<Call> call_;
+  std::vector<model::IntentionBatchCommand> steps_;
+  net::HttpResponse response_;
+  std::string destination_;
+  std::uint64_t index_;  // of the entry, before the next step
+  std::size_t done_ = 0;
+};
+
 }  // namespace
 
 Result<model::IntentionBatchCommand> intention_batch_from(const JsonValue& body,
@@ -100,7 +168,7 @@ Result<model::PlannedRequest> planned_request(const model::Catalog& catalog,
   return model::request_for(batch, net::percent_encode(batch.destination, net::Slash::Keep));
 }
 
-model::IntentionBatchCommand batch_of(const std::vector<model::Command>& commands) {
+model::IntentionBatchCommand batch_of(std::span<const model::Command> commands) {
   model::IntentionBatchCommand batch;
   for (const model::Command& command : commands) {
     if (const auto* write = command.intention_upsert()) {
@@ -113,6 +181,29 @@ model::IntentionBatchCommand batch_of(const std::vector<model::Command>& command
     }
   }
   return batch;
+}
+
+Result<std::vector<model::IntentionBatchCommand>> split_into_batches(
+    const Call& call, std::span<const model::Command> commands) {
+  std::vector<model::IntentionBatchCommand> batches;
+  std::size_t size = model::kIntentionBatchRulesMax;  // never grows again, which keeps the work linear
+  while (!commands.empty()) {
+    size = std::min(size, commands.size());
+    model::IntentionBatchCommand batch = batch_of(commands.first(size));
+    if (const Status fits = check_atomic(call, batch); !fits.ok()) {
+      if (size == 1) return fits.error();
+      size /= 2;
+      continue;
+    }
+    batches.push_back(std::move(batch));
+    commands = commands.subspan(size);
+  }
+  return batches;
+}
+
+void write_in_steps(std::unique_ptr<Call> call, std::vector<model::IntentionBatchCommand> steps,
+                    net::HttpResponse response) {
+  SteppedWrite::send(std::make_unique<SteppedWrite>(std::move(call), std::move(steps), std::move(response)));
 }
 
 void handlers::intention_batch(std::unique_ptr<Call> call) {

@@ -177,7 +177,8 @@ Status check_chosen_ids(const model::Catalog& catalog, std::string_view accessor
 
 ShowWritten show_written_acl(AclKind kind, std::string secret) {
   return [kind, secret = std::move(secret)](Call& call, const AgentView& view, const model::CommandResult& result) {
-    if (!result.applied) return call.reply_bool(false);
+    if (!result.applied && call.target().query.has("cas")) return call.reply_bool(false);
+    if (!result.applied) return call.fail(error(Code::Conflict, "the {} was modified concurrently; read it again and retry", enum_text(kind)));
     const model::AclObjectPtr written = view.catalog.acl_object(kind, result.id);
     if (written == nullptr) return call.fail(no_such_acl(kind));
     if (!secret.empty()) return call.reply(call.json([&](JsonWriter& out) { write_acl(out, view.catalog, *written, secret); }));
@@ -237,11 +238,14 @@ Result<model::AclPutCommand> acl_put_of(const Call& call, AclKind kind) {
   if (id.empty()) return no_such_acl(kind);
   if (!object.id.empty() && !model::same_name(object.id, id)) return error(Code::Invalid, "the ID in the URL and that in the body differ");
   object.id = id;
-  if (const model::AclObjectPtr present = call.view().catalog.acl_object(kind, id)) {  // what cannot change need not be said again
-    if (object.method && object.method->type.empty()) object.method->type = present->method->type;
-    if (object.binding && object.auth_method.empty()) object.auth_method = present->auth_method;
-  }
   MESH_TRY(cas, call.target().number("cas"));
+  const model::AclObjectPtr present = call.view().catalog.acl_object(kind, id);
+  if (present != nullptr && ((object.method && object.method->type.empty()) || (object.binding && object.auth_method.empty()))) {
+    // An omitted Type or AuthMethod stays as it is. Without a cas, the copied value could undo a concurrent change.
+    if (object.method) object.method->type = present->method->type;
+    if (object.binding) object.auth_method = present->auth_method;
+    if (!cas && has_level(call, model::kAtomicWritesLevel)) cas = present->modify_index;
+  }
   return model::AclPutCommand{.object = std::move(object), .replace = true, .cas = cas};
 }
 

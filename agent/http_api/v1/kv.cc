@@ -10,8 +10,6 @@
 namespace mesh::agent {
 namespace {
 
-constexpr std::uint64_t kTreeStepKeys = 1024;  // that one command of a recursive delete takes
-
 // Of a key or a prefix of keys. Answers are JSON, which cannot show other bytes than UTF-8; control characters are refused as
 // Consul refuses them in a URL.
 Status check_key_text(std::string_view key) {
@@ -125,11 +123,15 @@ Result<model::KvCommand> delete_command(Call& call) {
   return command;
 }
 
-// In steps, for which the servers' other work need not wait: each is a command of its own.
-void delete_tree(std::unique_ptr<Call> call, model::KvCommand command) {
-  command.index = kTreeStepKeys;
-  apply_then(std::move(call), model::make_command(command), [command](std::unique_ptr<Call> goes_on, const model::CommandResult& result) {
-    result.applied ? goes_on->reply_bool(true) : delete_tree(std::move(goes_on), command);
+// Atomic up to the limit of a transaction. A larger tree takes several commands, because a single one would stall the servers.
+void delete_tree(std::unique_ptr<Call> call, model::KvCommand command, std::size_t step = 1) {
+  command.index = model::kTxnTreeKeysMax;
+  apply_then(std::move(call), model::make_command(command), [command, step](std::unique_ptr<Call> goes_on, const model::CommandResult& result) {
+    if (!result.applied) return delete_tree(std::move(goes_on), command, step + 1);
+    net::HttpResponse response = json_response("true", goes_on->target());
+    if (step > 1)
+      response.headers.set("X-Mesh-Warning", fmt::format("the keys were deleted in {} steps: one write can delete at most {}", step, model::kTxnTreeKeysMax));
+    goes_on->reply(std::move(response));
   });
 }
 

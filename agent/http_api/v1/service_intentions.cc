@@ -131,15 +131,21 @@ void replace_atomically(std::unique_ptr<Call> call, model::IntentionBatchCommand
   });
 }
 
-// Older servers, and entries beyond the limits of one command, need a command for each rule.
+// An entry beyond the limits of one command takes several. Older servers need a command for each rule, and so does a
+// sibling, whose entry this agent cannot follow between the steps.
 void replace_with_fresh_view(std::unique_ptr<Call> call, model::IntentionBatchCommand batch) {
   const Status atomic = check_atomic(*call, batch);
   if (atomic.ok()) return replace_atomically(std::move(call), std::move(batch));
   if (batch.cas) return call->fail(Status(atomic).context("cas").error());
   net::HttpResponse answer = json_response(batch.writes.empty() ? "{}" : "true", call->target());
-  answer.headers.set("X-Mesh-Warning", "the sources were written one at a time: " + atomic.error().message);
   auto commands = single_writes_of(call->view().catalog, std::move(batch));
   if (!commands.ok()) return call->fail(commands.error());
+  auto steps = split_into_batches(*call, *commands);
+  if (steps.ok() && !steps->empty() && !call->is_forwarded()) {
+    answer.headers.set("X-Mesh-Warning", fmt::format("the sources were written in {} steps: {}", steps->size(), atomic.error().message));
+    return write_in_steps(std::move(call), std::move(*steps), std::move(answer));
+  }
+  answer.headers.set("X-Mesh-Warning", "the sources were written one at a time: " + atomic.error().message);
   write_all(std::move(call), std::move(*commands), 0, std::move(answer));
 }
 

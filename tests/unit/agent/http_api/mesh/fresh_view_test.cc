@@ -1,5 +1,7 @@
 // Writes through an agent whose catalog lags behind the servers.
 #include "model/catalog/catalog.h"
+#include "model/rpc/intention_batch.h"
+#include "model/rpc/txn.h"
 #include "tests/unit/agent/http_api/api_fixture.h"
 
 namespace mesh::agent::fresh_view_test {
@@ -52,6 +54,96 @@ TEST_CASE("with older servers, an entry deletes a source that the agent had not 
   at.command_for(net::HttpMethod::Put, "/v1/config", kEntry);
   REQUIRE(at.wait([&] { return at.commands.size() == 2; }));
   EXPECT_EQ(at.commands[1].intention_delete()->source, "intern");
+}
+
+TEST_CASE("an entry that needs several commands stops at another writer's change") {
+  Lagging at;
+  const auto store_rule = [&at](std::size_t number) {
+    model::Intention rule{.id = fmt::format("1c0d0000-0000-4000-8000-{:012}", number),
+                          .source = fmt::format("old-{}", number),
+                          .destination = "db"};
+    rule.modify_index = at.catalog.index() + 1;
+    at.store({model::kTableIntentions, rule.id, encode(rule)});
+  };
+  for (std::size_t number = 0; number <= model::kIntentionBatchRulesMax; ++number) store_rule(number);
+  at.publish();
+  const auto request = at.start(net::HttpMethod::Put, "/v1/config", Bytes(kEntry));
+  REQUIRE(at.wait([&] { return !at.commands.empty(); }));
+  std::uint64_t index = at.catalog.index();
+  EXPECT(at.commands[0].intention_batch()->cas == index);
+  EXPECT_EQ(at.commands[0].intention_batch()->writes.size(), 1U);
+  int status = 409;
+  SUBCASE("none: the next step requires the index of the first") {
+    store_rule(0);
+    index = at.catalog.index();
+    status = 200;
+  }
+  SUBCASE("none, and the first step changed nothing") {
+    at.put_service(kHostA, "other", "other");
+    status = 200;
+  }
+  SUBCASE("one that the agent has seen") {
+    store_rule(0);
+    store_rule(1);
+  }
+  SUBCASE("one that only the servers know") {
+    store_rule(0);
+    index = at.catalog.index();
+    at.next_result.applied = false;
+  }
+  at.publish();
+  REQUIRE(at.wait([&] { return request->done; }));
+  EXPECT_EQ(request->response->status, status);
+  EXPECT(at.commands.back().intention_batch()->cas == index);
+  const std::string said =
+      status == 200 ? header_of(*request->response, "X-Mesh-Warning") : request->response->body;
+  EXPECT(said.find(status == 200 ? "in 2 steps" : "1 of 2 steps") != std::string::npos);
+}
+
+TEST_CASE("a tree is deleted in one command up to a transaction's limit, and beyond it with a warning") {
+  Lagging at;
+  EXPECT_EQ(header_of(at.del("/v1/kv/a?recurse"), "X-Mesh-Warning"), "");
+  EXPECT_EQ(at.commands.at(0).kv()->index, model::kTxnTreeKeysMax);
+  at.next_result.applied = false;
+  const auto request = at.start(net::HttpMethod::Delete, "/v1/kv/a?recurse", {});
+  REQUIRE(at.wait([&] { return at.commands.size() > 1; }));
+  at.next_result.applied = true;
+  REQUIRE(at.wait([&] { return request->done; }));
+  EXPECT(header_of(*request->response, "X-Mesh-Warning").starts_with("the keys were deleted in "));
+}
+
+TEST_CASE("an omitted AuthMethod or Type cannot undo a concurrent change") {
+  Lagging at;
+  at.open_like_dev();
+  model::AclObject method{.kind = model::AclKind::AuthMethod, .id = std::string(kId), .name = "ci"};
+  method.method.emplace().type = "jwt";
+  model::AclObject rule{.kind = model::AclKind::BindingRule, .id = std::string(kId)};
+  rule.auth_method = "ci";
+  rule.binding.emplace();
+  for (model::AclObject* object : {&method, &rule}) {
+    object->modify_index = 9;
+    at.store({model::kTableAcl, model::acl_key(object->kind, object->id), encode(*object)});
+  }
+  at.next_result.applied = false;
+  const auto status_of_put = [&at](const std::string& path, std::string_view body) {
+    at.publish();
+    const std::size_t before = at.commands.size();
+    const auto request = at.start(net::HttpMethod::Put, path, Bytes(body));
+    REQUIRE(at.wait([&] { return request->done || at.commands.size() > before; }));
+    at.put_service(kHostA, "other", "other");  // the command's index
+    at.publish();
+    REQUIRE(at.wait([&] { return request->done; }));
+    return request->response->status;
+  };
+  const std::string rule_path = "/v1/acl/binding-rule/" + rule.id;
+  for (const std::string& path : {rule_path, std::string("/v1/acl/auth-method/ci")}) {
+    REQUIRE_EQ(status_of_put(path, R"({"Description":"new"})"), 409);
+    EXPECT(at.commands.back().acl_put()->cas == 9U);
+    EXPECT_EQ(status_of_put(path + "?cas=7", R"({"Description":"new"})"), 200);
+    EXPECT(at.commands.back().acl_put()->cas == 7U);
+  }
+  status_of_put(rule_path, R"({"AuthMethod":"ci"})");
+  EXPECT_FALSE(at.commands.back().acl_put()->cas.has_value());
 }
 
 TEST_CASE("an auth method that the agent had not received yet is deleted") {
