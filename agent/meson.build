@@ -2,6 +2,7 @@ subdir('proxy')
 resolv = meson.get_compiler('cpp').find_library('resolv')  # of the C library; doctor/look.cc reads its answers
 agent_lib = static_library('agent',
   'agent.cc',
+  'grace_limit.cc',
   'callers/caller_watch.cc',
   'callers/host_view.cc',
   'callers/rule_finder.cc',

@@ -106,7 +106,7 @@ Result<net::Address> recursor(const std::string& text) {
 
 }  // namespace
 
-ApiLoop::ApiLoop(MetricRegistry& metrics) : metrics_(metrics), thread_("api") {}
+ApiLoop::ApiLoop(MetricRegistry& metrics) : metrics_(metrics), thread_("api"), grace_timer_(loop(), [this] { show_view(); }) {}
 
 ApiLoop::~ApiLoop() { stop(); }
 
@@ -295,12 +295,19 @@ void ApiLoop::follow_resolv_conf() {
 
 void ApiLoop::publish(agent::AgentViewPtr view) {
   auto show = [this, view = std::move(view)] {
-    api_->publish(view);
-    view_ = view;
-    show_zone();
+    grace_limit_.follow(view, loop().now());
+    show_view();
   };
   if (thread_.running()) loop().post(std::move(show));
   else show();  // before the first question, which may wait already
+}
+
+void ApiLoop::show_view() {
+  const MonoTime now = loop().now();
+  view_ = grace_limit_.view_at(now);
+  grace_timer_.start_at(grace_limit_.next_deadline(now));
+  api_->publish(view_);
+  show_zone();
 }
 
 void ApiLoop::show_zone() {
@@ -311,18 +318,19 @@ void ApiLoop::show_zone() {
   };
   model::Rights rights = api_->dns_rights();
   dns_denied_ = !rights.allows(model::to_read(model::AclResource::Node, view_->local.node().name));
-  dns_->set_zone(make_zone(std::move(rights), {view_->demand, look_up, reverse_index_.get()}));
+  dns_->set_zone(make_zone(std::move(rights), {view_->demand, look_up, reverse_index_.get()}, view_->has_leader()));
 }
 
-std::shared_ptr<const dns::Zone> ApiLoop::make_zone(model::Rights rights, dns::Sources sources) const {
-  return std::make_shared<dns::CatalogZone>(view_->catalog, dns::Viewpoint{std::move(rights), view_->members, view_->made_at, dns_settings_.near, view_->has_leader()},
+std::shared_ptr<const dns::Zone> ApiLoop::make_zone(model::Rights rights, dns::Sources sources, bool has_leader) const {
+  return std::make_shared<dns::CatalogZone>(view_->catalog, dns::Viewpoint{std::move(rights), view_->members, view_->made_at, dns_settings_.near, has_leader},
                                             std::move(sources));
 }
 
 ApiLoop::DnsState ApiLoop::dns_state() {
   const auto result = std::make_shared<Mailbox<DnsState>>(1);
   loop().post([this, result] {
-    (void)result->push({{dns_settings_, forwarder_}, dns_addresses_, view_->replica_ready ? make_zone(api_->dns_rights(), {}) : nullptr});
+    // This zone gets no further view, so a grace in it would never end.
+    (void)result->push({{dns_settings_, forwarder_}, dns_addresses_, view_->replica_ready ? make_zone(api_->dns_rights(), {}, false) : nullptr});
   });
   std::vector<DnsState> states;
   (void)result->wait(states);
@@ -355,6 +363,7 @@ void ApiLoop::stop() {
   std::vector<bool> done;
   if (thread_.running()) (void)drained.wait_until(done, loop().now() + kAnswersMax * 2);
   thread_.stop();
+  grace_timer_.stop();
   follow_again_.reset();
   dns_.reset();
   lookups_.reset();

@@ -14,6 +14,7 @@
 #include "agent/dns/reverse_index.h"
 #include "agent/dns/server.h"
 #include "agent/dns/server_lookups.h"
+#include "agent/grace_limit.h"
 #include "agent/http_api/api.h"
 #include "agent/rpc/server_client.h"
 #include "base/os/open_file.h"
@@ -90,8 +91,9 @@ class ApiLoop {
   [[nodiscard]] std::vector<net::Address> dns_addresses() const { return dns_addresses_; }
 
  private:
+  void show_view();
   void show_zone();
-  [[nodiscard]] std::shared_ptr<const dns::Zone> make_zone(model::Rights rights, dns::Sources sources) const;
+  [[nodiscard]] std::shared_ptr<const dns::Zone> make_zone(model::Rights rights, dns::Sources sources, bool has_leader) const;
   Status open_http(const model::Config& config);
   void show_http_metrics();
   Status open_http_socket(const model::Config& config);
@@ -108,6 +110,8 @@ class ApiLoop {
   std::unique_ptr<agent::ServerClient> servers_;
   std::unique_ptr<agent::HttpApi> api_;
   agent::AgentViewPtr view_;
+  agent::GraceLimit grace_limit_;
+  net::Timer grace_timer_;
   std::unique_ptr<net::HandshakePool> handshakes_;  // null without HTTPS
   std::unique_ptr<HttpsFiles> https_files_;         // likewise
   std::unique_ptr<net::HttpOriginServer> http_;

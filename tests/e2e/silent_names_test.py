@@ -4,6 +4,7 @@
     silent_names_test.py BUILD-FOLDER
 """
 
+import re
 import time
 
 from harness import expect, wait_until
@@ -24,6 +25,15 @@ class SilentNames:
         passing = self.server.http.json(f"/v1/health/service/{service}", passing="")
         return len(self.server.dig(f"{service}.service.mesh")), len(passing)
 
+    def reports(self):
+        """The critical verdicts that the leader has counted, and the failures in the history."""
+        page = self.server.http.call("GET", "/metrics")[2].decode()
+        counted = re.search(r'^meshd_health_verdicts_total{status="critical"} (\d+)', page, re.MULTILINE)
+        changes = self.server.http.json("/v1/mesh/history", kind="check")["Entries"]
+        recorded = [change for change in changes if (change["After"] or {}).get("CheckID") == "serfHealth"
+                    and change["After"]["Status"] == "critical"]
+        return int(counted[1]) if counted else 0, len(recorded)
+
     def create_mesh(self):
         self.server.add_service_file("all", "services: [{name: web, port: 80}]\n")
         self.agent.add_service_file("all", "services: [{name: web, port: 80}, {name: db, port: 5432}]\n")
@@ -33,6 +43,7 @@ class SilentNames:
         wait_until("gossip", lambda: "serfHealth" in str(self.server.http.json("/v1/health/service/db")))
 
     def silence(self):
+        before = self.reports()
         self.network.partition(self.agent.host, True)
         wait_until("the node's failure", lambda: self.health()["Status"] == "critical", 30, 0.1)
         began = time.monotonic()
@@ -41,6 +52,8 @@ class SilentNames:
         expect(db == (1, 1) or time.monotonic() - began > 4, f"db lists {db}")
         wait_until("the end of the grace", lambda: self.found("db") == (0, 0), 10, 0.1)
         took = time.monotonic() - began
+        after = self.reports()
+        expect(after == (before[0] + 1, before[1] + 1), f"one silence: {before} became {after}")
         self.network.partition(self.agent.host, False)
         wait_until("recovery", lambda: self.found("db") == (1, 1), 30, 0.1)
         return f"the grace lasted {took:.1f} s"

@@ -1,5 +1,6 @@
 #include "agent/http_api/sites.h"
 
+#include "agent/grace_limit.h"
 #include "agent/http_api/reading.h"
 #include "agent/http_api/remote/sibling_responses.h"
 #include "model/identity/spiffe.h"
@@ -159,6 +160,48 @@ TEST_CASE("a host that has just fallen silent stays in a passing list that would
   EXPECT(has("/v1/health/service/web?passing&filter=v1+in+Service.Tags", "web-1"));
   EXPECT_EQ(mesh.after("/v1/health/service/db?passing", [&] { mesh.rows.silence(kHostA, false); }).body,
             "[]");
+}
+
+TEST_CASE("a grace ends within 6 s although the agent hears nothing more from its leader") {
+  for (const std::string alias : {"", "west"}) {
+    Peered mesh;
+    GraceLimit limit;
+    MonoTime now{hours(1)};
+    const auto receive = [&] {
+      limit.follow(std::make_shared<const AgentView>(AgentView{.datacenter = "dc1",
+                                                               .domain = "mesh",
+                                                               .local = mesh.at.local,
+                                                               .catalog = mesh.at.catalog,
+                                                               .replica_ready = true,
+                                                               .connected = true,
+                                                               .leader = "127.0.0.1:8300"}),
+                   now);
+    };
+    const auto passing = [&] {
+      mesh.at.api().publish(limit.view_at(now));
+      return mesh.count(alias.empty() ? "/v1/health/service/db?passing&stale"
+                                      : "/v1/health/service/shop?passing&stale&dc=west");
+    };
+    receive();
+    EXPECT(limit.next_deadline(now) == kNever);
+    for (int silence = 0; silence < 2; ++silence) {  // each has its own grace
+      const MonoTime began = now;
+      mesh.rows.silence(kHostA, true, alias);
+      receive();
+      now += model::kSilenceGrace;
+      mesh.at.put_service(kHostB, fmt::format("other-{}", silence), "other");
+      receive();
+      EXPECT_EQ(passing(), 1U);
+      now = limit.next_deadline(now);
+      REQUIRE(now <= began + seconds(6));
+      EXPECT_EQ(passing(), 0U);
+      receive();
+      EXPECT_EQ(passing(), 0U);
+      EXPECT(limit.next_deadline(now) == kNever);
+      mesh.rows.silence(kHostA, false, alias);
+      receive();
+    }
+  }
 }
 
 TEST_CASE("failover comes before the grace of a silent host") {
