@@ -99,6 +99,7 @@ TEST_CASE("lan_ipv4 and lan_ipv6 add the other IP version") {
   };
   for (const Row& row : {Row{"10.0.0.21", "lan_ipv6", "fd00::21", "A 10.0.0.21", "AAAA fd00::21"},
                          Row{"fd00::21", "lan_ipv4", "10.0.0.21", "A 10.0.0.21", "AAAA fd00::21"},
+                         Row{"10.0.0.21", "lan_ipv4", "10.0.0.22", "A 10.0.0.21", ""},
                          Row{"10.0.0.21", "wan_ipv6", "fd00::21", "A 10.0.0.21", ""},
                          Row{"10.0.0.21", "lan_ipv6", "10.0.0.22", "A 10.0.0.21", ""},
                          Row{"10.0.0.21", "lan_ipv6", "web.example", "A 10.0.0.21", ""},
