@@ -19,7 +19,8 @@ PODS, SERVICES = 8, 14
 APPS = ("red", "green", "blue")
 ACCOUNTS = ("default", "app.v2", "a" * 62)
 UNDECLARED_PORT = 9000
-# Reads [[host, port, attempts], ...], and prints the pods that each address reached, or how it failed.
+# Reads [[host, port, attempts, expected], ...], and prints the pods that each address reached, or how it
+# failed. It makes further attempts while an expected pod is missing.
 CALLER = """
 import json, socket, sys
 from concurrent.futures import ThreadPoolExecutor
@@ -39,9 +40,14 @@ def call(host, port):
     return response[-1] if response[1:2] == ["200"] else "no response"
 
 def sample(target):
-    host, port, attempts = target
+    host, port, attempts, expected = target
     first = call(host, port)
-    return sorted({first, *(call(host, port) for _ in range(attempts - 1) if first.startswith("pod"))})
+    seen = {first}
+    for made in range(1, 100):
+        if not first.startswith("pod") or (made >= attempts and seen >= set(expected)):
+            break
+        seen.add(call(host, port))
+    return sorted(seen)
 
 with ThreadPoolExecutor(8) as pool:
     print(json.dumps(list(pool.map(sample, json.load(sys.stdin)))))
@@ -142,16 +148,17 @@ class GeneratedServices:
                 for hosts in nodes.values() if "nodePort" in port else ():
                     yield from (("node port", each, host, port["nodePort"]) for host in hosts)
 
-    def call_all(self, attempts):
-        """Returns the outcomes by (caller, index of the address)."""
-        targets = json.dumps([[host, port, attempts if each["kind"] == "Service" else 1]
-                              for _, each, host, port in self.targets])
-
-        def call_from(inside):
-            return json.loads(subprocess.run([*inside, PYTHON, "-c", CALLER], input=targets, text=True,
-                                             capture_output=True, timeout=900, check=True).stdout)
+    def call_all(self, attempts, expected=None):
+        """Returns the outcomes by (caller, index of the address). `expected` has the same keys."""
+        def call_from(caller):
+            targets = [[host, port, attempts if each["kind"] == "Service" else 1,
+                        sorted((expected or {}).get((caller, index), ()))]
+                       for index, (_, each, host, port) in enumerate(self.targets)]
+            return json.loads(subprocess.run([*self.callers[caller], PYTHON, "-c", CALLER],
+                                             input=json.dumps(targets), text=True, capture_output=True,
+                                             timeout=900, check=True).stdout)
         with ThreadPoolExecutor() as pool:
-            results = list(pool.map(call_from, self.callers))
+            results = list(pool.map(call_from, range(len(self.callers))))
         return {(caller, index): set(outcomes) for caller, result in enumerate(results)
                 for index, outcomes in enumerate(result)}
 
@@ -169,18 +176,45 @@ class GeneratedServices:
                  if part["metadata"]["labels"]["kubernetes.io/service-name"] == each["metadata"]["name"]}
         return host not in (node.host.address, node.ipv6) and node.name in nodes
 
+    def may_reach_other_pods(self, index):
+        """The mesh has its own hash, and applies the caller's zone instead of the dialed node's."""
+        kind, each, _, _ = self.targets[index]
+        return each["spec"].get("sessionAffinity") == "ClientIP" or (
+            kind != "ClusterIP" and "trafficDistribution" in each["spec"])
+
+    def expected_pods(self, index, before):
+        """The agent prefers a Service's endpoints inside the mesh, and among those the ready ones."""
+        _, each, _, number = self.targets[index]
+        if each["kind"] != "Service":
+            return before
+        port = next(port for port in each["spec"]["ports"] if number in (port["port"], port.get("nodePort")))
+        inside = set()
+        for one in self.pods:
+            annotations = one["metadata"].get("annotations", {})
+            target = port["targetPort"]
+            if target == "http":
+                target = one["spec"]["containers"][0]["ports"][0]["containerPort"]
+            # A custom EndpointSlice never names the open port.
+            is_open = "selector" in each["spec"] and annotations.get("mesh.open-ports") == str(target)
+            if "mesh.enabled" not in annotations and not is_open:
+                inside.add(one["metadata"]["name"])
+        return before & inside & set(self.ready) or before & inside or before
+
     def differences(self, reference):
-        """A call has the same outcome, and reaches only pods that it reached before."""
+        """An address reaches exactly the expected pods, or fails as it did before."""
         found = []
-        for (caller, index), outcomes in self.call_all(3).items():
+        expected = {key: self.expected_pods(key[1], before) for key, before in reference.items()
+                    if succeeded(before) and not self.may_reach_other_pods(key[1])}
+        for (caller, index), outcomes in self.call_all(3, expected).items():
             kind, each, host, port = self.targets[index]
             before = reference[caller, index]
-            # The mesh has its own hash, and applies the caller's zone instead of the dialed node's.
-            any_pod = each["spec"].get("sessionAffinity") == "ClientIP" or (
-                kind != "ClusterIP" and "trafficDistribution" in each["spec"])
             if succeeded(outcomes) and not succeeded(before) and self.is_asymmetric(caller, index):
                 continue
-            if not (outcomes <= before or (any_pod and succeeded(before) and succeeded(outcomes))):
+            if (caller, index) in expected:
+                is_right = outcomes == expected[caller, index]
+            else:
+                is_right = succeeded(outcomes) if succeeded(before) else outcomes <= before
+            if not is_right:
                 found.append(f"seed {self.seed}: pod{caller} to {kind} {host} port {port} of "
                              f"{each['metadata']['name']}: {sorted(before)} became {sorted(outcomes)}")
         return found
