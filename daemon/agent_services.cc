@@ -33,7 +33,8 @@
 namespace mesh::daemon {
 namespace {
 
-constexpr Duration kLastCallsTime = seconds(2);  // the part of a drain that is reserved for outbound calls
+// The part of a drain that is reserved for outbound calls: half before the listeners close, and half after.
+constexpr Duration kLastCallsTime = seconds(2);
 constexpr Duration kLastSpansTimeMax = milliseconds(1500);
 
 // Supplies the DNS domains of mesh names. A reload changes only the alternative ones.
@@ -217,11 +218,11 @@ void AgentServices::drain(MonoTime deadline, UniqueFunction<void()> on_drained) 
     traces_->finish(loop_.now() + kLastSpansTimeMax, std::move(done));
   };
   auto flush_counts = [this, next = std::move(flush_traces)]() mutable { flush_traffic(std::move(next)); };
-  auto drain_outbound = [this, deadline, next = std::move(flush_counts)]() mutable {
+  auto close_listeners = [this, deadline, next = std::move(flush_counts)]() mutable {
     steering_->withdraw_listeners();
     data_plane_->proxy->drain(deadline, loop_.ref(), std::move(next));
   };
-  data_plane_->proxy->stop_serving(deadline - kLastCallsTime, loop_.ref(), std::move(drain_outbound));
+  data_plane_->proxy->stop_serving(deadline - kLastCallsTime, loop_.ref(), std::move(close_listeners));
 }
 
 void AgentServices::hand_over(MonoTime deadline,

@@ -124,8 +124,16 @@ void Proxy::publish(ProxySnapshotPtr snapshot) {
   for (const auto& worker : workers_) post(worker, [snapshot](Worker& each) { each.take(snapshot); });
 }
 
+// Runs every ConnectionTable::Scope but the last. The workers take each step together, because an application's next connection may reach any of them.
 void Proxy::stop_serving(MonoTime deadline, net::LoopRef where, UniqueFunction<void()> on_drained) {
-  drain_workers(true, deadline, std::move(where), std::move(on_drained));
+  const auto step = [this, deadline, where](ConnectionTable::Scope scope, UniqueFunction<void()> next) {
+    const Gather<char> drained(workers_.size(), where, [done = std::move(next)](const std::vector<char>&) mutable { done(); });
+    for (const auto& worker : workers_)
+      post(worker, [drained, scope, deadline](Worker& each) { each.connections().drain(scope, deadline, [drained] { drained.add({}); }); });
+  };
+  auto await_young = [step, next = std::move(on_drained)]() mutable { step(ConnectionTable::Scope::Young, std::move(next)); };
+  auto await_old = [step, next = std::move(await_young)]() mutable { step(ConnectionTable::Scope::Old, std::move(next)); };
+  drain_workers(true, deadline, std::move(where), std::move(await_old));
 }
 
 void Proxy::drain(MonoTime deadline, net::LoopRef where, UniqueFunction<void()> on_drained) {

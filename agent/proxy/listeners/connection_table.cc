@@ -1,11 +1,14 @@
 #include "agent/proxy/listeners/connection_table.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "agent/proxy/udp/delivery.h"
 
 namespace mesh::proxy {
 namespace {
+
+constexpr const char* kDrainExpired = "the drain timeout expired";
 
 // Connections outlive a root that merely expired.
 std::vector<Bytes> without_expired(std::vector<Bytes> roots, const Identities& identities) {
@@ -41,6 +44,7 @@ Connection& ConnectionTable::add(std::unique_ptr<Connection> connection) {
 void ConnectionTable::remove(Connection& connection) {
   const auto found = connections_.find(&connection);
   CHECK(found != connections_.end());
+  if (is_old(connection)) --old_;
   worker_.loop().destroy_later(std::move(found->second.connection));
   connections_.erase(found);
   if (connection.from_elsewhere()) --from_elsewhere_;
@@ -86,11 +90,36 @@ std::vector<Bytes> ConnectionTable::unknown_roots(const std::vector<Connection*>
 }
 
 void ConnectionTable::drain(Scope scope, MonoTime deadline, UniqueFunction<void()> on_drained) {
+  const MonoTime now = worker_.loop().now();
+  MonoTime wait_until = close_by_ = deadline;
+  switch (scope) {
+    case Scope::FromElsewhere:
+      mark_old();
+      break;
+    case Scope::Old:
+      close_by_ += kLastDrainMax;
+      break;
+    case Scope::Young:
+      mark_old();
+      close_by_ += kLastDrainMax;
+      wait_until = std::min<MonoTime>(close_by_, now + kYoungDrainMax);
+      break;
+    case Scope::All:
+      if (first_young_) wait_until = std::min<MonoTime>(deadline, now + kLastDrainMax);
+      for (Connection* connection : all())
+        if (is_old(*connection)) connection->cut({model::ReasonCode::Draining, kDrainExpired, {}});
+      break;
+  }
   scope_ = scope;
   on_drained_ = std::move(on_drained);
-  drain_timer_.start_at(deadline);
+  drain_timer_.start_at(wait_until);
   for (Connection* connection : all()) tell_if_ending(*connection);
   check_drained();
+}
+
+void ConnectionTable::mark_old() {
+  first_young_ = added_;
+  old_ = connections_.size();
 }
 
 void ConnectionTable::hold(MonoTime deadline) {
@@ -106,24 +135,39 @@ MonoTime ConnectionTable::udp_reply_deadline() const {
 
 void ConnectionTable::tell_if_ending(Connection& connection) const {
   if (held_until_) return connection.hold(*held_until_);
-  if (drains(connection)) connection.drain(drain_timer_.deadline());
+  if (drains(connection)) connection.drain(close_by_);
 }
 
-bool ConnectionTable::drains(const Connection& connection) const {
-  return on_drained_ && (scope_ == Scope::All || connection.from_elsewhere());
+bool ConnectionTable::drains(Connection& connection) const {
+  if (!on_drained_) return false;
+  if (scope_ == Scope::FromElsewhere) return connection.from_elsewhere();
+  return scope_ == Scope::All || is_old(connection);
+}
+
+bool ConnectionTable::is_old(Connection& connection) const {
+  if (!first_young_) return false;
+  const auto found = connections_.find(&connection);
+  return found != connections_.end() && found->second.number < *first_young_;
+}
+
+std::size_t ConnectionTable::awaited() const {
+  if (scope_ == Scope::FromElsewhere) return from_elsewhere_;
+  return scope_ == Scope::All ? connections_.size() : old_;
 }
 
 void ConnectionTable::on_drain_timeout() {
+  if (on_drained_ && (scope_ == Scope::Old || scope_ == Scope::Young))
+    return std::exchange(on_drained_, nullptr)();
   for (Connection* connection : all())
-    if (drains(*connection)) connection->cut({model::ReasonCode::Draining, "the drain timeout expired", {}});
+    if (drains(*connection)) connection->cut({model::ReasonCode::Draining, kDrainExpired, {}});
 }
 
 void ConnectionTable::check_drained() {
-  if (!on_drained_ || (scope_ == Scope::All ? connections_.size() : from_elsewhere_) != 0) return;
-  const MonoTime deadline = drain_timer_.deadline();  // kNever once it has passed
+  if (!on_drained_ || awaited() != 0) return;
   drain_timer_.stop();
   UniqueFunction<void()> done = std::move(on_drained_);
-  if (scope_ == Scope::All && deadline != kNever) return worker_.http().drain(deadline, std::move(done));
+  if (scope_ == Scope::All && worker_.loop().now() < close_by_)
+    return worker_.http().drain(close_by_, std::move(done));
   done();
 }
 

@@ -15,6 +15,11 @@
 
 namespace mesh::proxy {
 
+// Of a stop: for the connections that were accepted while the old ones drained.
+inline constexpr Duration kYoungDrainMax = seconds(2);
+// Of a stop: for those that were accepted during that wait, once the listeners have closed.
+inline constexpr Duration kLastDrainMax = seconds(1);
+
 class ConnectionTable {
  public:
   explicit ConnectionTable(WorkerContext& worker) : worker_(worker) {}
@@ -51,8 +56,15 @@ class ConnectionTable {
   // For a connection from another process, whose policy and roots may have been older.
   void recheck_adopted(Connection& connection) const;
 
-  enum class Scope : std::uint8_t { FromElsewhere, All };
-  // Asks the connections to close, and resets those that remain at the deadline.
+  // The steps of a stop, in order. Local applications can connect until the last one, because an application
+  // that keeps a connection takes on work for which it needs new ones. So Old and Young reset nothing.
+  enum class Scope : std::uint8_t {
+    FromElsewhere,  // resets those that remain at the deadline
+    Old,            // waits until the deadline for those that were open when the first step began
+    Young,          // waits for those that are open now, until at most kLastDrainMax past the deadline
+    All,            // resets those that have had their time, and the others after kLastDrainMax
+  };
+  // Asks the connections to close. Without the earlier steps, All gives them until the deadline.
   void drain(Scope scope, MonoTime deadline, UniqueFunction<void()> on_drained);
   // No new request starts in this process, and those in flight have until the deadline.
   void hold(MonoTime deadline);
@@ -65,7 +77,10 @@ class ConnectionTable {
 
  private:
   [[nodiscard]] std::vector<Bytes> unknown_roots(const std::vector<Connection*>& connections) const;
-  [[nodiscard]] bool drains(const Connection& connection) const;
+  [[nodiscard]] bool drains(Connection& connection) const;
+  [[nodiscard]] bool is_old(Connection& connection) const;
+  [[nodiscard]] std::size_t awaited() const;
+  void mark_old();
   void on_drain_timeout();
   void check_drained();
 
@@ -81,8 +96,11 @@ class ConnectionTable {
   };
   std::unordered_map<Connection*, Entry> connections_;
   std::uint64_t added_ = 0;
-  std::size_t from_elsewhere_ = 0;  // of connections_
+  std::size_t from_elsewhere_ = 0;            // of connections_
+  std::optional<std::uint64_t> first_young_;  // a number; set once a stop has begun
+  std::size_t old_ = 0;                       // of connections_, those before first_young_
   Scope scope_ = Scope::All;
+  MonoTime close_by_ = kNever;  // what the connections are told; drain_timer_ may end the step sooner
   net::Timer drain_timer_{worker_.loop(), [this] { on_drain_timeout(); }};
   UniqueFunction<void()> on_drained_;
   std::optional<MonoTime> held_until_;

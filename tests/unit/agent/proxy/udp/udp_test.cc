@@ -319,6 +319,22 @@ TEST_CASE("udp: a source agent that drains delivers what it has taken") {
   EXPECT(hosts.a.conserved());
 }
 
+TEST_CASE("udp: a source agent that stops carries datagrams until it closes its listeners") {
+  UdpHosts hosts({.udp_reply_wait = hours(1)});
+  hosts.on_b.echoes = true;
+  hosts.senders.send(1, "before");
+  REQUIRE(hosts.until([&] { return hosts.senders.replies[1].size() == 1; }));
+  hosts.a.proxy->stop_serving(hosts.loop.now() + hours(1), hosts.loop.ref(), [] {});
+  net::settle(hosts.loop);
+  REQUIRE(hosts.senders.receiver != nullptr);
+  hosts.senders.send(1, "old flow");
+  hosts.senders.send(2, "new flow");
+  auto& replies = hosts.senders.replies;
+  REQUIRE(hosts.until([&] { return replies[1].size() == 2 && replies[2].size() == 1; }));
+  EXPECT_EQ(hosts.on_b.clients.size(), 2);
+  EXPECT_EQ(hosts.dropped(), 0);
+}
+
 // The proxy that replaces another. Its snapshot follows with publish().
 struct Successor {
   Successor(UdpHosts& hosts, Host& before)
