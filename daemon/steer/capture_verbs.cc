@@ -22,6 +22,8 @@ std::string text_of(const CaptureStatus& status) {
   if (!status.counts) return out;
   out += fmt::format("{}, {} captured\n", cli::count_phrase(status.counts->addresses, "registered address", "registered addresses"),
                      cli::count_phrase(status.counts->captured_total, "connection", "connections"));
+  if (status.counts->refused_total != 0)
+    out += fmt::format("{} refused because the instance was down\n", cli::count_phrase(status.counts->refused_total, "captured connection", "captured connections"));
   if (status.counts->addresses == 0) out += "There are no addresses to capture; check that the agent is running and services are registered.\n";
   return out;
 }
@@ -49,6 +51,7 @@ std::string json_of(const CaptureStatus& status, const HeldAddresses& held) {
   out.end_list();
   out.key("Addresses"), out.unsigned_integer(status.counts ? status.counts->addresses : 0);
   out.key("CapturedTotal"), out.unsigned_integer(status.counts ? status.counts->captured_total : 0);
+  out.key("RefusedTotal"), out.unsigned_integer(status.counts ? status.counts->refused_total : 0);
   out.end_object();
   return text + "\n";
 }

@@ -344,7 +344,7 @@ class Test:
 
     def off_leaves_nothing(self):
         pinned = Pinned(f"{self.host.bpf}/capture")
-        expect(len(pinned.all) == 22, f"nine programs and 13 maps are pinned, not {pinned.all}")
+        expect(len(pinned.all) == 23, f"nine programs and 14 maps are pinned, not {pinned.all}")
         self.host.capture("off", "legacy")
         expect(self.host.call(self.legacy, ELSEWHERE, 5432) == "Connection refused", "the policy went with the capture")
         expect_direct(self.host, self.legacy, FOUR)

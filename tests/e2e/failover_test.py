@@ -7,6 +7,7 @@ With a steering mode, it adds the steps that depend on timeouts.
 """
 
 import contextlib
+import json
 import os
 import re
 import signal
@@ -42,7 +43,7 @@ print("ready", flush=True)
 server.serve_forever()
 """
 
-# Each line is "HOST PORT PATH TIMEOUT" for a request on a new connection, "keep" or "read".
+# Each line is "HOST PORT PATH TIMEOUT" for a request on a new connection, or one of the words below.
 CLIENT = r"""
 import socket, sys
 for line in sys.stdin:
@@ -51,6 +52,10 @@ for line in sys.stdin:
         if words == ["keep"]:
             kept = last
             print("kept", flush=True)
+            continue
+        if words in (["hold"], ["release"]):
+            held = last if words == ["hold"] else None
+            print("done", flush=True)
             continue
         if words == ["read"]:
             last = kept
@@ -76,7 +81,8 @@ class Test(CapturingMesh):
         slow = [self.silent_host, self.dead_agent_leaves_no_refusal] if TIMED else []
         return [self.start, self.failed_check_and_drain, self.refusal_and_recovery,
                 self.nothing_in_plain_text, self.http_fails_as_a_connection, self.hot_restarts,
-                self.intentions_apply, self.destination_agent_stops, *slow, self.helper_stops]
+                self.intentions_apply, self.destination_agent_stops, *slow, self.own_agent_stops,
+                self.helper_stops]
 
     def address(self, service):
         return IPV6["b"] if service == "six" else self.host_of(service).address
@@ -104,6 +110,11 @@ class Test(CapturingMesh):
     def expect_result(self, service, *results):
         seen = {self.call(service) for _ in range(5)}
         expect(seen <= set(results), f"calls to {service} got {seen}, not {results}")
+
+    def refused_total(self):
+        command = [self.a.programs.meshctl, "capture", "status", "--json"]
+        status = self.a.host.run([*command, *self.a.steer_place, *self.cgroup_flag])[1]
+        return json.loads(status)["RefusedTotal"]
 
     def kill(self, service):
         self.running[service].stop(signal.SIGKILL)
@@ -152,9 +163,12 @@ class Test(CapturingMesh):
         """Refused calls never reach the agent, so they cannot be what ends the refusal."""
         for service in PORTS:
             self.kill(service)
+            before = self.refused_total()
             self.expect_result(service, REFUSED)
             for other in PORTS.keys() - {service}:
                 self.expect_result(other, "200")
+            counted = self.refused_total() - before
+            expect(counted == 5, f"{counted} of 5 refused calls to {service} were counted")
             with self.port_refuses(service):
                 self.start_service(service)
             self.await_result(service, "200")
@@ -232,6 +246,20 @@ class Test(CapturingMesh):
         finally:
             self.a.daemon.process.send_signal(signal.SIGCONT)
         self.revive("db")
+
+    def own_agent_stops(self):
+        """As a queue worker does, the caller holds one connection and opens another for each job."""
+        for service, word in (("db", "hold"), ("web", "keep")):
+            expect(self.call(service) == "200" and self.say(word), f"no connection to {service}")
+        self.a.daemon.process.send_signal(signal.SIGTERM)
+        expect(self.say("read") == "closed", "the drain did not close the idle HTTP connection")
+        for service in ("web", "near", "db"):
+            self.expect_result(service, "200")
+        self.say("release")  # the last connection to db stays open
+        expect(self.a.daemon.process.wait(40) == 0, self.a.daemon.log_tail())
+        self.expect_result("db", REFUSED)
+        self.start_daemon(self.a)
+        self.await_result("db", "200")
 
     def helper_stops(self):
         self.kill("db")

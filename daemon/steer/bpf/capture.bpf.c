@@ -95,6 +95,15 @@ struct {
   __type(value, __u64);
 } captured_total SEC(".maps");
 
+// Those of captured_total that were sent to port 0, where the kernel refuses them. A separate map, because
+// a pinned one cannot change its size.
+struct {
+  __uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+  __uint(max_entries, 1);
+  __type(key, __u32);
+  __type(value, __u64);
+} refused_total SEC(".maps");
+
 // Lives and dies with the socket.
 struct {
   __uint(type, BPF_MAP_TYPE_SK_STORAGE);
@@ -208,6 +217,9 @@ static __always_inline void lead(struct bpf_sock_addr* call, const struct addres
   }
   __u64* total = lookup32(&captured_total, 0);
   if (total) ++*total;
+  if (to->port != 0) return;
+  __u64* refused = lookup32(&refused_total, 0);
+  if (refused) ++*refused;
 }
 
 static __always_inline int is_allowed_network(const struct address* dialled, __u32 number) {

@@ -142,6 +142,8 @@ Result<std::optional<CaptureCounts>> CapturePrograms::counts() const {
   for (const DialledAddress& address : keys_of<DialledAddress>(addresses))
     if (MeshTarget to; bpf_map_lookup_elem(addresses.get(), &address, &to) == 0 && to.ip != 0) ++counts.addresses;
   counts.captured_total = sum_of_cells(total.get(), 0);
+  // Releases up to 0.4.0 lack the map, and refuse nothing.
+  if (const UniqueFd refused(bpf_obj_get(pin("refused_total").c_str())); refused) counts.refused_total = sum_of_cells(refused.get(), 0);
   return std::optional(counts);
 }
 

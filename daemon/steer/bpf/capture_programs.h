@@ -54,6 +54,7 @@ struct Callers {
 struct CaptureCounts {
   std::uint64_t addresses = 0;  // that captured programs are led from
   std::uint64_t captured_total = 0;
+  std::uint64_t refused_total = 0;  // of those, because their pinned instance was down
 };
 
 class CapturePrograms {

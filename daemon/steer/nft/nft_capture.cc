@@ -29,12 +29,13 @@ add rule {0} dialled ip6 daddr . tcp dport @addresses6 goto callers
 )";
 
 // Captured connections pass this chain on their way to the agent. The sets keep their elements.
-constexpr std::string_view kRefusals = R"(add set {0} refusing4 {{ type ipv4_addr . inet_service; }}
+constexpr std::string_view kRefusals = R"(add counter {0} refused
+add set {0} refusing4 {{ type ipv4_addr . inet_service; }}
 add set {0} refusing6 {{ type ipv6_addr . inet_service; }}
 add chain {0} refusals
 flush chain {0} refusals
-add rule {0} refusals ip daddr . tcp dport @refusing4 reject with tcp reset
-add rule {0} refusals ip6 daddr . tcp dport @refusing6 reject with tcp reset
+add rule {0} refusals ip daddr . tcp dport @refusing4 counter name refused reject with tcp reset
+add rule {0} refusals ip6 daddr . tcp dport @refusing6 counter name refused reject with tcp reset
 add rule {0} refusals goto to_agent
 )";
 
@@ -49,6 +50,7 @@ delete set {0} refusing6
 delete set {0} addresses4
 delete set {0} addresses6
 delete counter {0} captured
+delete counter {0} refused
 )";
 
 std::string caller_command(const std::string& match, const CallerRule& rule) {
@@ -57,9 +59,9 @@ std::string caller_command(const std::string& match, const CallerRule& rule) {
   return fmt::format("add rule {} callers {} {}\n", kNftCaptureTable, match, verdict);
 }
 
-std::optional<std::uint64_t> captured_total() {
+std::optional<std::uint64_t> capture_counter(std::string_view name) {
   constexpr std::string_view kPackets = "packets ";  // a NAT chain sees one per connection
-  const auto listing = nft_run(fmt::format("list counter {} captured\n", kNftCaptureTable));
+  const auto listing = nft_run(fmt::format("list counter {} {}\n", kNftCaptureTable, name));
   const std::size_t at = listing.ok() ? listing->find(kPackets) : std::string::npos;
   if (at == std::string::npos) return std::nullopt;
   return std::strtoull(listing->c_str() + at + kPackets.size(), nullptr, 10);
@@ -122,7 +124,7 @@ Status nft_capture(const Callers& callers, const net::CgroupTree& tree,
 }
 
 Status nft_capture_remove() {
-  if (!captured_total()) return {};
+  if (!capture_counter("captured")) return {};
   // The rules of an older release lack some of the objects.
   const auto removed = nft_run(fmt::format(kRefusals, kNftCaptureTable) + fmt::format(kRemoval, kNftCaptureTable));
   return removed.ok() ? Status() : Status(removed.error());
@@ -134,9 +136,10 @@ Status nft_refuse(const std::vector<net::Address>& addresses) {
 }
 
 std::optional<CaptureCounts> nft_capture_counts() {
-  const auto total = captured_total();
+  const auto total = capture_counter("captured");
   if (!total) return std::nullopt;
-  return CaptureCounts{.addresses = count_addresses(4) + count_addresses(6), .captured_total = *total};
+  return CaptureCounts{.addresses = count_addresses(4) + count_addresses(6), .captured_total = *total,
+                       .refused_total = capture_counter("refused").value_or(0)};
 }
 
 }  // namespace mesh::steer
