@@ -279,13 +279,12 @@ void AgentPart::start_discovery() {
 
 // Who a server is, its certificate says: an address more costs a try.
 void AgentPart::tell_servers() {
-  if (!options_.membership->on_servers) return;
   std::vector<std::string> all = servers_told_;
   for (const auto* more : {&servers_seen_, &servers_discovered_}) {
     for (const std::string& server : *more)
       if (std::find(all.begin(), all.end(), server) == all.end()) all.push_back(server);
   }
-  options_.membership->on_servers(all);
+  if (options_.membership->on_servers) options_.membership->on_servers(all);
   if (services_ != nullptr) services_->keeper().set_server_candidates({all.rbegin(), all.rend()});  // the latest sources first
 }
 

@@ -259,6 +259,8 @@ replay = [needs_bpf, '--', files('operations/fuzz.py'), build_root, '--quick', '
 test('e2e_operations', requires, args: [replay, files('operations/lists/full_disk')], depends: e2e_programs, suite: 'e2e', timeout: 300)
 test('e2e_operations_hosts', requires, args: [replay, files('operations/lists/hosts')], depends: e2e_programs, suite: ['e2e', 'full'],
   timeout: 600)
+test('e2e_operations_stale_address', requires, args: [replay, files('operations/lists/stale_address')], depends: e2e_programs,
+  suite: ['e2e', 'full'], timeout: 600)
 test('e2e_operations_teams', requires, args: [needs_bpf, '--', files('operations/fuzz.py'), build_root, '--teams', '--actions', '25',
   '--minimize-minutes', '0', '--trace'], depends: e2e_programs, suite: 'e2e', timeout: 300)
 test('operations_model', find_program('operations/model_test.py'))

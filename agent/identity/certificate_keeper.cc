@@ -51,6 +51,9 @@ Result<MadeRequest> make_request(std::string key_pem) {
 class CertificateKeeper::Order {
  public:
   Order(CertificateKeeper& keeper, std::string subject) : keeper_(keeper), subject_(std::move(subject)) {}
+  ~Order() { stop_.request_stop(); }  // the keeper's destructor waits for a Join call
+  Order(const Order&) = delete;
+  Order& operator=(const Order&) = delete;
 
   void start() {
     if (subject_ == kNode && keeper_.needs_join()) return renew_expired();
@@ -67,7 +70,8 @@ class CertificateKeeper::Order {
   // so it takes its turn among the keeper's other writes.
   void renew_expired() {
     keeper_.writer_.forget(keeper_.file_of(subject_).path);
-    keeper_.disk_.run([renew = keeper_.options_.renew, files = keeper_.options_.files, more = keeper_.server_candidates_] { return renew(files, more); },
+    keeper_.disk_.run([renew = keeper_.options_.renew, files = keeper_.options_.files, more = keeper_.server_candidates_,
+                       stop = stop_.get_token()] { return renew(files, more, stop); },
                       callbacks_.bind([this](Loaded renewed) { on_renewed(std::move(renewed)); }));
   }
 
@@ -123,6 +127,7 @@ class CertificateKeeper::Order {
   std::string subject_;
   std::string key_pem_;
   model::SignResponse response_;
+  std::stop_source stop_;
   net::CallbackScope callbacks_;
 };
 
@@ -160,8 +165,9 @@ CertificateKeeper::CertificateKeeper(net::Loop& loop, net::RpcChannel& channel, 
 
 CertificateKeeper::~CertificateKeeper() = default;
 
-Result<std::shared_ptr<const net::TlsIdentity>> renew_by_join(const NodeFiles& files, const std::vector<std::string>& candidates) {
-  MESH_TRY(renewed, renew_node(files, kRenewalServerTimeMax, candidates));
+Result<std::shared_ptr<const net::TlsIdentity>> renew_by_join(const NodeFiles& files, const std::vector<std::string>& candidates,
+                                                              const std::stop_token& stop) {
+  MESH_TRY(renewed, renew_node(files, kRenewalServerTimeMax, candidates, stop));
   MESH_TRY(node, files.read());
   return node.identity;
 }

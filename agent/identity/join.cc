@@ -99,6 +99,7 @@ struct Patience {
   Duration time_max{};  // 0: one round
   std::function<void(const std::string&, Duration)> on_retry = nullptr;
   std::function<DiscoveredServers(Duration)> discover = nullptr;
+  std::stop_token stop{};
 };
 
 // Asks one server after the other until one decides, and all of them again while there is time: a repeated call takes no
@@ -115,6 +116,8 @@ class Asker {
       if (answered) return std::move(*answered);
       const Duration pause = backoff.next();
       const bool hopeless = strangers_ == asked_ && !patience_.discover;
+      // An address that did not respond may be the real server, so one stranger says nothing about our roots.
+      if (strangers_ != asked_) cause_ = ErrorCause::None;
       if (hopeless || ways_.caller.now() + pause >= end) return none_reached().because(cause_);
       if (patience_.on_retry) patience_.on_retry(reasons_, pause);
       ways_.caller.pause(pause);
@@ -128,7 +131,7 @@ class Asker {
     cause_ = ErrorCause::None;
     strangers_ = asked_ = 0;
     const std::vector<std::string> servers = candidates(end);
-    for (std::size_t i = 0; i < servers.size(); ++i) {
+    for (std::size_t i = 0; i < servers.size() && !patience_.stop.stop_requested(); ++i) {
       const std::string& server = servers[i];
       if (i != 0 && patience_.time_max > Duration{} && ways_.caller.now() >= end) break;
       JoinAnswer answer = ways_.caller.call(server, bytes, timeout_for(servers.size() - i, end));
@@ -268,18 +271,20 @@ Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptio
   return join_cluster(ticket, options, {.caller = *caller, .now = wall_now});
 }
 
-Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, JoinWays ways, const std::vector<std::string>& candidates) {
+Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, JoinWays ways, const std::vector<std::string>& candidates,
+                              const std::stop_token& stop) {
   MESH_TRY(node, files.read());
   MESH_TRY(csr, net::make_csr(node.key_pem));
   model::JoinRequest request = request_for(node.record, std::move(csr));
   return obtain(files, {.record = std::move(node.record), .key_pem = std::move(node.key_pem)}, std::move(request),
-                {.server_time_max = server_time_max, .discover = [&](Duration) { return DiscoveredServers{.rpc = candidates}; }}, ways);
+                {.server_time_max = server_time_max, .discover = [&](Duration) { return DiscoveredServers{.rpc = candidates}; }, .stop = stop}, ways);
 }
 
-Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, const std::vector<std::string>& candidates) {
+Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, const std::vector<std::string>& candidates,
+                              const std::stop_token& stop) {
   MESH_TRY(node, files.read());
   MESH_TRY(caller, make_tls_join_caller(trust_of(node)));
-  return renew_node(files, server_time_max, {.caller = *caller, .now = wall_now}, candidates);
+  return renew_node(files, server_time_max, {.caller = *caller, .now = wall_now}, candidates, stop);
 }
 
 }  // namespace mesh::agent

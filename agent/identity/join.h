@@ -12,6 +12,7 @@
 #pragma once
 
 #include <functional>
+#include <stop_token>
 #include <string>
 
 #include "agent/identity/join_caller.h"
@@ -60,9 +61,11 @@ struct JoinedNode {
 
 [[nodiscard]] Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptions& options);
 // A new certificate for a node whose own has expired, or soon will: for the recorded key, without a token.
-// `candidates` are tried before the stored server addresses.
+// `candidates` are tried before the stored server addresses. No further address is tried after a `stop`.
+// The error's cause is UntrustedIssuer only if a stranger responded at every address.
 [[nodiscard]] Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max = kJoinServerTimeMax,
-                                            const std::vector<std::string>& candidates = {});
+                                            const std::vector<std::string>& candidates = {},
+                                            const std::stop_token& stop = {});
 
 // The same over another way to the servers; `now` by the wall clock, when the answer has come.
 struct JoinWays {
@@ -71,6 +74,7 @@ struct JoinWays {
 };
 [[nodiscard]] Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptions& options, JoinWays ways);
 [[nodiscard]] Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, JoinWays ways,
-                                            const std::vector<std::string>& candidates = {});
+                                            const std::vector<std::string>& candidates = {},
+                                            const std::stop_token& stop = {});
 
 }  // namespace mesh::agent

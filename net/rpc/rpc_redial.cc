@@ -72,6 +72,7 @@ struct RpcRedialChannel::Core {
 
   void set_endpoints(std::vector<Endpoint> list);
   void renew();
+  void start_round();
   void dial_now();
   void dial();
   void dialled(Result<std::unique_ptr<ByteStream>> result);
@@ -92,7 +93,8 @@ struct RpcRedialChannel::Core {
   std::size_t next = 0;              // of endpoints
   std::size_t failed_in_round = 0;
   std::size_t strangers_in_round = 0;  // of them, by what was shown
-  bool refused = false;              // by all, in the last round
+  bool rejected_in_round = false;    // by one that does not show another CA
+  bool refused = false;              // in the last round
   Backoff backoff;                   // between rounds of failures
   Timer timer;
   Endpoint dialling;
@@ -133,10 +135,15 @@ void RpcRedialChannel::Core::renew() {
   dial_now();
 }
 
+void RpcRedialChannel::Core::start_round() {
+  failed_in_round = strangers_in_round = 0;
+  rejected_in_round = false;
+}
+
 // Forgets what was under way.
 void RpcRedialChannel::Core::dial_now() {
   attempt.reset();
-  failed_in_round = strangers_in_round = 0;
+  start_round();
   backoff.reset();
   dial();
 }
@@ -163,10 +170,15 @@ void RpcRedialChannel::Core::attempt_failed(const Error& why) {
     state.server = dialling;
     state.reason = fmt::format("{}: {}", dialling.to_string(), why.message);
   }
-  if (why.code == Code::Unauthenticated || why.code == Code::Denied) ++strangers_in_round;
+  if (why.code == Code::Unauthenticated || why.code == Code::Denied) {
+    ++strangers_in_round;
+    rejected_in_round = rejected_in_round || why.cause != ErrorCause::UntrustedIssuer;
+  }
   if (++failed_in_round < endpoints.size()) return dial();
-  refused = !state.connected && strangers_in_round == failed_in_round;
-  failed_in_round = strangers_in_round = 0;
+  // One rejection suffices, because the other addresses may be stale forever. A host with another CA may
+  // just have taken over such an address, so it counts only if every address is like it.
+  refused = !state.connected && (rejected_in_round || strangers_in_round == failed_in_round);
+  start_round();
   const MonoTime at = loop.now() + backoff.next_jittered(rng);
   state.next_attempt = at;
   timer.start_at(at);
@@ -180,7 +192,7 @@ void RpcRedialChannel::Core::connected(std::unique_ptr<ByteStream> stream) {
   link->channel = std::make_unique<RpcHttp2Channel>(std::move(stream), options.channel,
                                                     [this, link](const Status& why) { closed(link, why); });
   link->channel->set_on_going_away([this, link] { going_away(link); });
-  failed_in_round = strangers_in_round = 0;
+  start_round();
   refused = false;
   state = RpcLinkState{.connected = true, .server = dialling, .since = link->since};
   tell();

@@ -1,7 +1,9 @@
 #include "agent/identity/certificate_keeper.h"
 
 #include <atomic>
+#include <thread>
 
+#include "base/clock.h"
 #include "base/os/file.h"
 #include "tests/unit/agent/rpc/fake_channel.h"
 #include "tests/unit/agent/identity/authority.h"
@@ -32,7 +34,7 @@ struct Rig {
     node.name = "host-a";
     return node;
   }
-  void open(std::function<CertificateKeeper::Loaded(const NodeFiles&, const std::vector<std::string>&)> renew = renew_by_join, bool own_server = false) {
+  void open(decltype(CertificateKeeper::Options::renew) renew = renew_by_join, bool own_server = false) {
     auto read = files.read();
     REQUIRE(read.ok());
     keeper = std::make_unique<CertificateKeeper>(
@@ -355,7 +357,7 @@ TEST_CASE("a node whose certificate no server takes any more gets another one by
   Rig rig;
   Authority next;  // signs since this host was last here
   const std::string key = *rig.files.read_key();
-  rig.open([&](const NodeFiles& files, const std::vector<std::string>&) -> CertificateKeeper::Loaded {
+  rig.open([&](const NodeFiles& files, const std::vector<std::string>&, const std::stop_token&) -> CertificateKeeper::Loaded {
     MESH_TRY_STATUS(files.write_certificate(next.sign_key(key, node_spiffe_id(node_record()).uri())));
     MESH_TRY(node, files.read());
     return node.identity;
@@ -370,12 +372,45 @@ TEST_CASE("a node whose certificate no server takes any more gets another one by
   EXPECT(rig.channel.calls(model::kSignPath).empty());
 }
 
+TEST_CASE("a failed renewal after a refusal leaves the node's certificate in use and on disk") {
+  Rig rig;
+  rig.open([](const NodeFiles&, const std::vector<std::string>&, const std::stop_token&) -> CertificateKeeper::Loaded {
+    return error(Code::Unavailable, "cannot verify any server");
+  });
+  const auto before = rig.keeper->identities()->node;
+  rig.channel.refuses = true;
+  rig.keeper->update(rig.view(false, false));
+  REQUIRE(net::wait_for(rig.loop, [&] { return !rig.keeper->certificates().front().failure.empty(); }));
+  EXPECT_EQ(rig.keeper->certificates().front().failure, "cannot verify any server");
+  EXPECT(rig.keeper->identities()->node == before);
+  EXPECT(rig.files.read()->identity->leaf().serial == before->leaf().serial);
+}
+
+TEST_CASE("destroying the keeper stops a renewal by the join call") {
+  Rig rig;
+  std::atomic<bool> started = false;
+  std::stop_token given;
+  rig.open([&](const NodeFiles&, const std::vector<std::string>&, const std::stop_token& stop) -> CertificateKeeper::Loaded {
+    given = stop;
+    started = true;
+    const MonoTime end = mono_now() + net::kTestPatience;
+    while (!stop.stop_requested() && mono_now() < end) std::this_thread::yield();
+    if (!stop.stop_requested()) given = {};
+    return error(Code::Unavailable, "stopped");
+  });
+  rig.channel.refuses = true;
+  rig.keeper->update(rig.view(false, false));
+  REQUIRE(net::wait_for(rig.loop, [&] { return started.load(); }));
+  rig.keeper.reset();
+  EXPECT(given.stop_requested());
+}
+
 TEST_CASE("a node certificate that has expired is renewed by the join call, its key stays") {
   Rig rig;
   rig.keeper.reset();
   const std::string key = *rig.files.read_key();
   REQUIRE(rig.files.write_certificate(rig.authority.sign_key(key, node_spiffe_id(node_record()).uri(), seconds(-1))).ok());
-  rig.open([&](const NodeFiles& files, const std::vector<std::string>&) -> CertificateKeeper::Loaded {
+  rig.open([&](const NodeFiles& files, const std::vector<std::string>&, const std::stop_token&) -> CertificateKeeper::Loaded {
     MESH_TRY_STATUS(files.write_certificate(rig.authority.sign_key(key, node_spiffe_id(node_record()).uri())));
     MESH_TRY(node, files.read());
     return node.identity;
@@ -392,7 +427,7 @@ TEST_CASE("a server whose certificate has expired asks the server in its own pro
   const std::string key = *rig.files.read_key();
   REQUIRE(rig.files.write_certificate(rig.authority.sign_key(key, node_spiffe_id(node_record()).uri(), seconds(-1))).ok());
   int joins = 0;
-  rig.open([&](const NodeFiles& files, const std::vector<std::string>&) -> CertificateKeeper::Loaded {
+  rig.open([&](const NodeFiles& files, const std::vector<std::string>&, const std::stop_token&) -> CertificateKeeper::Loaded {
     ++joins;
     MESH_TRY_STATUS(files.write_certificate(rig.authority.sign_key(key, node_spiffe_id(node_record()).uri())));
     MESH_TRY(node, files.read());

@@ -272,4 +272,36 @@ TEST_CASE("an expired node is renewed for its key, without a token") {
   EXPECT_EQ(rig.caller.asked[0], "10.0.0.1:8300");
 }
 
+TEST_CASE("a renewal passes dead addresses and strangers, and one stranger does not discredit the node's roots") {
+  Rig rig;
+  const NodeFiles files = joined_node(rig.folder.path(), rig.authority);
+  const std::string stranger = "10.0.0.7:8300", moved = "10.0.0.8:8300";
+  bool only_strangers = false;
+  rig.caller.answer = [&](const std::string& server, const model::JoinRequest& request) -> JoinAnswer {
+    if (server == moved) return rig.admit(request);
+    if (server != stranger && !only_strangers) return unreachable(Code::Timeout, "timed out");
+    return {.reached = false, .result = error(Code::Unauthenticated, "another root").because(ErrorCause::UntrustedIssuer)};
+  };
+  const auto renew = [&](const std::vector<std::string>& candidates) {
+    return renew_node(files, seconds(1), {.caller = rig.caller, .now = [] { return stopped_clock; }}, candidates);
+  };
+  EXPECT(renew({stranger}).error().cause == ErrorCause::None);
+  EXPECT(renew({"10.0.0.6:8300", stranger, moved}).ok());
+  only_strangers = true;
+  EXPECT(renew({stranger}).error().cause == ErrorCause::UntrustedIssuer);
+}
+
+TEST_CASE("a renewal that is stopped tries no further address") {
+  Rig rig;
+  const NodeFiles files = joined_node(rig.folder.path(), rig.authority);
+  std::stop_source stop;
+  rig.caller.answer = [&](const std::string&, const model::JoinRequest&) {
+    stop.request_stop();
+    return unreachable(Code::Timeout, "timed out");
+  };
+  EXPECT_FALSE(renew_node(files, seconds(1), {.caller = rig.caller, .now = [] { return stopped_clock; }},
+                          {"10.0.0.6:8300", "10.0.0.7:8300"}, stop.get_token()).ok());
+  EXPECT_EQ(rig.caller.asked.size(), 1u);
+}
+
 }  // namespace mesh::agent::join_test

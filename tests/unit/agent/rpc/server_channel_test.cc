@@ -121,6 +121,27 @@ TEST_CASE("server channel: it says so when no server takes its certificate, unti
   EXPECT_FALSE(rig.channel->refused());
 }
 
+TEST_CASE("server channel: a dead address does not hide a refusal, and a stranger beside it is none") {
+  Rig rig;
+  TestServer server(rig.client, rig.pool, id_of(Kind::Server, node_id(100)), "a");
+  const net::Endpoint dead = TestServer(rig.client, rig.pool, id_of(Kind::Server, node_id(101)), "b").listener->local();
+  const Authority other("another root");
+  bool is_refusal = true;
+  rig.set_up();
+  SUBCASE("the server rejects our certificate") { rig.channel->set_identity(other.identity(id_of(Kind::Agent, node_id(1)))); }
+  SUBCASE("the host at the address has another CA") {
+    rig.channel->set_trust(other.trust);
+    is_refusal = false;
+  }
+  rig.channel->set_servers({dead, server.listener->local()});
+  REQUIRE(net::wait_for(rig.client, [&] { return rig.channel->state().failures >= 2; }));
+  EXPECT_EQ(rig.channel->refused(), is_refusal);
+  rig.channel->set_servers({server.listener->local()});
+  REQUIRE(net::wait_for(rig.client, [&] { return rig.channel->refused(); }));
+  rig.channel->set_servers({dead});
+  REQUIRE(net::wait_for(rig.client, [&] { return !rig.channel->refused(); }));
+}
+
 TEST_CASE("server channel: a new identity is used for new calls while old ones finish") {
   Rig rig;
   TestServer server(rig.client, rig.pool, id_of(Kind::Server, node_id(100)), "a");
