@@ -22,6 +22,7 @@ class DrainState {
     return !std::exchange(started_, true);
   }
   [[nodiscard]] bool is_started() const { return started_; }
+  [[nodiscard]] bool has_deadline() const { return deadline_ != kNever; }
   [[nodiscard]] bool is_overdue(MonoTime now) const { return now >= deadline_; }
 
   // The peer accepts no new streams. True for the first call.

@@ -24,7 +24,13 @@ class IdleState {
   explicit IdleState(MonoTime now) : since_(now) {}
 
   // The last stream has closed.
-  void on_idle(MonoTime now) { since_ = now; }
+  void on_idle(MonoTime now) {
+    since_ = now;
+    delivered_ = false;
+  }
+  // The next hop has acknowledged all output of the closed streams.
+  void on_delivered() { delivered_ = true; }
+  [[nodiscard]] bool is_delivered() const { return delivered_; }
   [[nodiscard]] MonoTime since() const { return since_; }
   // When to shut down if no stream opens.
   [[nodiscard]] MonoTime expires_at(const Http2Options& options) const {
@@ -57,6 +63,7 @@ class IdleState {
   MonoTime parked_at_{};
   MonoTime trim_at_ = kNever;
   MonoTime wake_deadline_ = kNever;
+  bool delivered_ = false;
   bool parked_ = false;
   bool wake_overdue_ = false;
 };

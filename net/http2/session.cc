@@ -161,6 +161,7 @@ void Http2Core::shut_down(MonoTime deadline) {
   if (over) return;
   unpark();
   if (drain.start(deadline)) {
+    check_delivery();
     if (role == Http2Session::Role::Server) {
       // What the client has sent before it hears of this is still served: its requests are counted a round trip later.
       // That may take long, behind what a slow client has not read yet.
@@ -390,6 +391,7 @@ bool Http2Core::afford_frame() {
 void Http2Core::on_timer() {
   const auto keep = shared_from_this();
   const MonoTime now = loop.now();
+  if (drain.has_lingered(now)) check_delivery();
   if (drain.has_lingered(now) && !drain.is_overdue(now) && still_delivers(now)) drain.linger(now);
   if (drain.has_lingered(now)) return finish(end_of_drain());
   if (now >= settings_deadline()) return finish(error(Code::Timeout, "timed out waiting for HTTP/2 settings from {}", stream->remote().to_string()));
@@ -409,7 +411,9 @@ void Http2Core::on_timer() {
 // What the kernel has not sent yet is lost, too, when the peer's next frame meets a closed socket.
 bool Http2Core::still_delivers(MonoTime now) const {
   // The bytes may be waiting in a relay, so only the peer can tell.
-  if (options.paced) return now < keepalive.last_received() + std::max(options.silence_timeout, options.keepalive_interval + options.keepalive_time_max);
+  // A process that stops does not wait out a gap in the network for a connection with nothing left to send.
+  const Duration gap = drain.has_deadline() && idle.is_delivered() ? Duration::zero() : options.silence_timeout;
+  if (options.paced) return now < keepalive.last_received() + std::max(gap, options.keepalive_interval + options.keepalive_time_max);
   int unsent = 0;
   ::ioctl(stream->descriptor(), SIOCOUTQ, &unsent);
   return (stream->queued_bytes() != 0 || unsent > 0) && now < keepalive.last_received() + options.keepalive_interval;

@@ -1,3 +1,8 @@
+#include <linux/filter.h>
+#include <sys/socket.h>
+
+#include "net/loop/timer.h"
+#include "net/socket/tcp_limits.h"
 #include "tests/unit/net/http2/http2_fixture.h"
 
 namespace mesh::net::http2_session_test {
@@ -106,6 +111,52 @@ TEST_CASE("http2: a ping that no stream can check is acknowledged immediately") 
   EXPECT_EQ(peer.sent(http2_frames::kPing), 1);
   peer.feed(frame(1, 5, 1, get()) + kClientPing);
   EXPECT_EQ(peer.sent(http2_frames::kPing), 2);
+}
+
+// An agent's connection with one request, from a client whose path can be cut.
+struct CutClient {
+  explicit CutClient(Loop& on_loop) : loop(on_loop), streams(loop), socket(streams.b->descriptor()) {
+    const Http2Options options{
+        .paced = true, .keepalive_time_max = milliseconds(10), .silence_timeout = hours(1)};
+    server.session =
+        std::make_unique<Http2Session>(std::move(streams.b), Http2Session::Role::Server, options, server);
+    streams.a->write(http2_frames::kPreface + frame(4, 0, 0, "") + frame(1, 5, 1, get()));
+    REQUIRE(wait_for(loop, [this] { return !server.requests.empty(); }));
+  }
+  void respond() {
+    server.requests.back()->stream->respond(kOk, true);
+    settle(loop);
+  }
+  void cut() {
+    Timer poll(loop, [&poll] { poll.start_after(milliseconds(5)); });  // an ACK does not wake the loop
+    poll.start_after({});
+    REQUIRE(wait_for(loop, [this] { return is_delivered(socket); }));
+    sock_filter drop{.code = BPF_RET | BPF_K, .jt = 0, .jf = 0, .k = 0};
+    const sock_fprog program{.len = 1, .filter = &drop};
+    REQUIRE(setsockopt(streams.a->descriptor(), SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof program) == 0);
+  }
+
+  Loop& loop;
+  StreamPair streams;
+  int socket;
+  End server;
+};
+
+TEST_CASE("http2: a drain with a deadline waits for an unreachable agent only if a response is undelivered") {
+  Loop loop("test");
+  CutClient served(loop), undelivered(loop), unhurried(loop);
+  undelivered.cut();
+  for (CutClient* client : {&served, &undelivered, &unhurried}) client->respond();
+  served.cut();
+  unhurried.cut();
+  undelivered.server.session->shut_down(loop.now() + hours(1));
+  unhurried.server.session->shut_down(kNever);
+  settle(loop);
+  served.server.session->shut_down(loop.now() + hours(1));
+  REQUIRE(wait_for(loop, [&] { return served.server.closed.has_value(); }));
+  settle(loop);
+  EXPECT_FALSE(undelivered.server.closed.has_value());
+  EXPECT_FALSE(unhurried.server.closed.has_value());
 }
 
 TEST_CASE("http2: an older agent gets no probe") {
