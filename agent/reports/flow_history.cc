@@ -122,7 +122,8 @@ void FlowHistory::tell_host_changes() {
 
 void FlowHistory::look() {
   timer_.start_after(parts_.every);
-  const MonoTime now = parts_.loop.now();
+  hold_reports_after_stall();
+  const MonoTime now = looked_at_ = parts_.loop.now();
   const bool due = now >= next_told_;
   if (due) {
     next_told_ = now + kFlowsToldEvery;
@@ -139,6 +140,12 @@ void FlowHistory::look() {
   parts_.take(callbacks_.bind([this](const proxy::FlowTally::Taken& flows) { taken(flows); }));
 }
 
+// The leader takes a report as evidence for all but the last few seconds, so the calls of a stall come first.
+void FlowHistory::hold_reports_after_stall() {
+  const MonoTime now = parts_.loop.now();
+  if (now > looked_at_ + parts_.every + kFlowsLateMax) not_before_ = std::max(not_before_, now + parts_.every);
+}
+
 void FlowHistory::taken(const proxy::FlowTally::Taken& taken) {
   const std::uint64_t full = table_.left_out();
   for (const model::Flow& flow : taken.flows) table_.add(flow);
@@ -153,6 +160,7 @@ void FlowHistory::taken(const proxy::FlowTally::Taken& taken) {
 }
 
 void FlowHistory::tell(bool all) {
+  hold_reports_after_stall();
   if (telling_ || !host_ || parts_.loop.now() < not_before_) return;
   model::FlowReport report;
   report.whole = all;

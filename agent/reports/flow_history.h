@@ -27,6 +27,7 @@
 namespace mesh::agent {
 
 inline constexpr Duration kFlowsTakenEvery = seconds(2);
+inline constexpr Duration kFlowsLateMax = seconds(1);    // a longer delay of the next look is a stall
 inline constexpr Duration kFlowsToldEvery = minutes(1);  // and written
 inline constexpr Duration kFlowsToldTime = seconds(10);  // for the leader's answer
 inline constexpr Duration kFlowsRetry = seconds(5);      // after none
@@ -75,6 +76,7 @@ class FlowHistory final : public AgentService {
   static Stored load(const std::string& data_dir);
 
   void look();
+  void hold_reports_after_stall();
   void tell_host_changes();
   void take_watched(model::FlowReportResponse response);
   [[nodiscard]] bool unwritten() const { return !has_file_ || table_.revision() > written_ || direct_.revision() > direct_written_; }
@@ -108,6 +110,7 @@ class FlowHistory final : public AgentService {
   std::uint64_t told_whole_ = 0;  // when all rows were told
   bool wants_all_ = true;
   bool telling_ = false;
+  MonoTime looked_at_ = parts_.loop.now();
   MonoTime next_told_{};
   MonoTime not_before_{};
   std::unique_ptr<net::RpcCall> call_;

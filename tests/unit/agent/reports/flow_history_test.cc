@@ -1,5 +1,7 @@
 #include "agent/reports/flow_history.h"
 
+#include <thread>
+
 #include "agent/state/record_file.h"
 #include "base/clock.h"
 #include "base/os/file.h"
@@ -58,6 +60,15 @@ TEST_CASE("a leader is told all once, then what is new, and all again if it asks
   const auto all = f.report(3);
   EXPECT(all.whole);
   EXPECT_EQ(all.flows.size(), 2u);
+}
+
+TEST_CASE("the first report after a stall has the calls of the stall") {
+  Fixture f;
+  EXPECT(f.report(0).flows.empty());
+  f.seen = {flow("/late")};
+  std::this_thread::sleep_for(kFlowsLateMax + milliseconds(50));
+  f.history->set_host({.watched_hash = 7});
+  EXPECT_EQ(f.report(1).flows.size(), 1u);
 }
 
 TEST_CASE("a report that fails is made up for") {
