@@ -2,7 +2,8 @@
 //
 // A listener is looked up in the kernel's socket table, so the application sees no connection. Only if that
 // shows none is the port dialed, which confirms the refusal. An application that the table cannot show, as in
-// a container, behind NAT or on another machine, therefore gets one empty connection when it returns.
+// a container, behind NAT or on another machine, therefore gets one empty connection when it returns. So
+// does one that starts to listen between the lookup and the dial.
 //
 // Worker loop only.
 #pragma once
