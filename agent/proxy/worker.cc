@@ -12,6 +12,7 @@ Worker::Worker(net::Loop& loop, const WorkerOptions& options, const ListenerOpti
 }
 
 void Worker::take(ProxySnapshotPtr snapshot) {
+  connections_.udp().before_snapshot(*snapshot);
   const ProxySnapshotPtr before = context_.set_snapshot(std::move(snapshot));
   const ProxySnapshot& now = *context_.snapshot();
   if (listeners_.start()) handover_.start();

@@ -3,6 +3,7 @@
 
 #include "agent/proxy/udp/flow_table.h"
 #include "agent/proxy/udp/meter.h"
+#include "agent/proxy/udp/ports.h"
 
 namespace mesh::proxy {
 
@@ -14,6 +15,10 @@ struct UdpContext {
 
   // Sweeps `ports` for as long as some are parked.
   void sweep_soon();
+  // Call these before the worker's snapshot changes, and before the ports go to another process. They discard
+  // the replies that wait for denied callers, which the next policy may allow.
+  void before_snapshot(const ProxySnapshot& next);
+  void before_handover();
 
   WorkerContext& worker;
   UdpPorts& ports;  // of all workers
@@ -22,7 +27,10 @@ struct UdpContext {
 
  private:
   void sweep();
+  [[nodiscard]] bool is_denied(const UdpPortRecord& record) const;
+  void count_late(std::vector<UdpPorts::Discarded> discarded);
 
+  bool has_policy_ = false;
   net::Timer sweep_timer_;
 };
 

@@ -35,6 +35,7 @@ struct UdpPorts::Port {
 namespace {
 
 constexpr Duration kUdpSweepGapMin = milliseconds(500);  // each worker has a timer
+constexpr int kUdpFullSocketBatches = 32;  // of net::discard_datagrams(); more than a receive buffer holds
 
 UniqueFd copy_udp_socket(const UniqueFd& socket) { return UniqueFd(fcntl(socket.get(), F_DUPFD_CLOEXEC, 0)); }
 
@@ -109,20 +110,41 @@ void UdpPorts::park(const Lease& lease, Parking parking, MonoTime now) {
 
 // ---- parked ports ----
 
+std::vector<UdpPorts::Discarded> UdpPorts::sweep(MonoTime now) { return discard(take_due(now), 1, now); }
+
+std::vector<UdpPorts::Discarded> UdpPorts::discard_if(
+    const std::function<bool(const UdpPortRecord&)>& selects, MonoTime now) {
+  std::vector<PortPtr> selected = table_.read([](const Table& table) {
+    std::vector<PortPtr> bound;
+    for (const auto& [source, ports] : table.parked)
+      for (const PortPtr& port : ports)
+        if (port->socket) bound.push_back(port);
+    return bound;
+  });
+  std::erase_if(selected, [&selects](const PortPtr& port) { return !selects(port->record); });
+  return discard(selected, kUdpFullSocketBatches, now);
+}
+
 // The sockets are read without the lock. A flow that resumes meanwhile may lose a reply, which is counted.
-std::vector<UdpPorts::Discarded> UdpPorts::sweep(MonoTime now) {
-  const std::vector<PortPtr> due = take_due(now);
+std::vector<UdpPorts::Discarded> UdpPorts::discard(const std::vector<PortPtr>& ports, int batches_max,
+                                                   MonoTime now) {
+  if (ports.empty()) return {};
   std::vector<int> sockets;
-  sockets.reserve(due.size());
-  for (const PortPtr& port : due) sockets.push_back(port->socket.get());
-  std::vector<std::uint64_t> counts(due.size());
-  for (const std::size_t n : net::readable_sockets(sockets))
-    counts[n] = net::discard_datagrams(sockets[n], due[n]->overflowed);
+  sockets.reserve(ports.size());
+  for (const PortPtr& port : ports) sockets.push_back(port->socket.get());
+  std::vector<std::uint64_t> counts(ports.size());
+  for (const std::size_t n : net::readable_sockets(sockets)) {
+    for (int batch = 0; batch < batches_max; ++batch) {
+      const std::uint64_t count = net::discard_datagrams(sockets[n], ports[n]->overflowed);
+      if (count == 0) break;
+      counts[n] += count;
+    }
+  }
 
   std::vector<Discarded> discarded;
   table_.change([&](Table& table) {
-    for (std::size_t n = 0; n < due.size(); ++n) {
-      Port& port = *due[n];
+    for (std::size_t n = 0; n < ports.size(); ++n) {
+      Port& port = *ports[n];
       if (counts[n] != 0) discarded.push_back({port.record.source, port.record.service, counts[n]});
       if (port.parked_at == kNever) continue;
       if (counts[n] != 0) {
@@ -130,7 +152,7 @@ std::vector<UdpPorts::Discarded> UdpPorts::sweep(MonoTime now) {
         std::list<PortPtr>& list = table.parked.at(port.record.source);
         list.splice(list.end(), list, port.position);
       }
-      if (now - port.used_at >= kUdpIdleTimeout) table.remove(due[n]);
+      if (now - port.used_at >= kUdpIdleTimeout) table.remove(ports[n]);
     }
   });
   return discarded;
@@ -179,18 +201,12 @@ std::vector<UniqueFd> UdpPorts::hand_over() {
 
 void UdpPorts::restore(std::vector<UniqueFd> sockets, MonoTime now) {
   table_.change([&sockets, now](Table& table) {
-    const auto add_parked = [&table, now](UdpPortRecord record) {
-      const PortPtr port = table.add(std::move(record), {});
-      if (port == nullptr) return;
-      port->used_at = now;
-      table.park(port, now);
-    };
-    for (UdpPortRecord& record : table.file.read()) add_parked(std::move(record));
+    for (UdpPortRecord& record : table.file.read()) table.add_parked(std::move(record), now);
     for (UniqueFd& socket : sockets) {
       const net::Endpoint local = net::local_endpoint(socket.get());
       const net::Endpoint target = net::remote_endpoint(socket.get());
       if (local.is_unix() || target.is_unix()) continue;
-      add_parked({local.address(), target.address()});  // unless it has a record
+      table.add_parked({local.address(), target.address()}, now);  // unless it has a record
       Port& port = *table.by_number.at(local.address().port);
       if (port.socket || port.record.local != local.address() || port.record.target != target.address())
         continue;
@@ -203,13 +219,8 @@ void UdpPorts::restore(std::vector<UniqueFd> sockets, MonoTime now) {
 
 void UdpPorts::reserve(const std::vector<UdpPortRecord>& records, MonoTime now) {
   table_.change([&records, now](Table& table) {
-    for (const UdpPortRecord& record : records) {
-      const PortPtr port = table.add(record, {});
-      if (port == nullptr) continue;
-      table.file.write(record);
-      port->used_at = now;
-      table.park(port, now);
-    }
+    for (const UdpPortRecord& record : records)
+      if (table.add_parked(record, now)) table.file.write(record);
   });
 }
 
@@ -227,6 +238,15 @@ UdpPorts::PortPtr UdpPorts::Table::add(UdpPortRecord record, UniqueFd socket) {
   PortPtr& named = by_key[port->record.key];
   if (named == nullptr || port->socket) named = port;
   return port;
+}
+
+// A port of another process, without its socket. False if the port is taken.
+bool UdpPorts::Table::add_parked(UdpPortRecord record, MonoTime now) {
+  const PortPtr port = add(std::move(record), {});
+  if (port == nullptr) return false;
+  port->used_at = now;
+  park(port, now);
+  return true;
 }
 
 void UdpPorts::Table::park(const PortPtr& port, MonoTime now) {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <list>
 #include <map>
 #include <memory>
@@ -76,6 +77,9 @@ class UdpPorts {
   // Discards late datagrams, which renew their port, and closes silent ports. Call it about once a second
   // while has_parked().
   [[nodiscard]] std::vector<Discarded> sweep(MonoTime now);
+  // Empties the parked ports that it selects, so that their flows resume without those datagrams.
+  [[nodiscard]] std::vector<Discarded> discard_if(const std::function<bool(const UdpPortRecord&)>& selects,
+                                                  MonoTime now);
   [[nodiscard]] bool has_parked() const;
 
   // Flows must wait while the ports of the previous process are on their way.
@@ -95,6 +99,7 @@ class UdpPorts {
     explicit Table(const std::string& path) : file(path) {}
 
     PortPtr add(UdpPortRecord record, UniqueFd socket);
+    bool add_parked(UdpPortRecord record, MonoTime now);
     void park(const PortPtr& port, MonoTime now);
     void unpark(Port& port);
     void remove(const PortPtr& port);
@@ -109,6 +114,8 @@ class UdpPorts {
   };
 
   [[nodiscard]] std::vector<PortPtr> take_due(MonoTime now);
+  [[nodiscard]] std::vector<Discarded> discard(const std::vector<PortPtr>& ports, int batches_max,
+                                               MonoTime now);
 
   const Options options_;
   Monitor<Table> table_;

@@ -32,6 +32,7 @@ void UdpHandover::receive(HandedUdp handed) {
 }
 
 HandedUdp UdpHandover::take() {
+  context_.before_handover();
   HandedUdp handed{.sockets = context_.ports.hand_over()};
   if (router_ != nullptr && !std::exchange(has_given_flows_, true)) handed.flows = router_->routed_flows();
   return handed;

@@ -8,10 +8,12 @@ from dataclasses import dataclass
 
 from combinations.journal import Message
 from combinations.kinds import CALLERS, KINDS
+from deadlines import scaled
 from harness import Failed, expect, wait_until
 
 POLL_SECONDS = 0.2
 SHOWN_MAX = 12
+SEND_SECONDS = 0.1  # between the time that an application puts into a reply and its sending
 
 
 class Call:
@@ -126,8 +128,7 @@ class Judge:
         if wrong_sender:
             self.misdelivered(call, f"had a reply from {wrong_sender}, which it did not dial")
         for bar in self.bars:
-            # The margin is for a reply that was still in the agent's socket when the bar was lifted.
-            if bar.since <= replied_at <= bar.until - 1 and bar.applies(call, None):
+            if bar.since <= replied_at <= bar.until - scaled(SEND_SECONDS) and bar.applies(call, None):
                 self.misdelivered(call, f"had a reply from {bar.text}")
 
     # Invariant 2: no payload crosses the network unencrypted.
