@@ -243,9 +243,9 @@ void InboundConnection::call(const Preface& preface) {
   if (port.reason == ReasonCode::PortUnknown && net::Address::parse(preface.port).ok()) return refuse(port.failure(), /*is_failure=*/false);
   const model::Decision decision = decide(preface.instance, instance);
   if (!decision.allowed) return refuse({decision.reason, "denied by the destination's policy", decision.rule});
+  if (instance != nullptr && instance->unproven && preface.relies_on_checks) return refuse(unproven_instance());
   if (!preface.udp_instance.empty()) return serve_udp(instance, preface.port, client.value_or(ClientIp{}));
   if (port.address == nullptr) return refuse(port.failure());
-  if (instance->unproven && preface.relies_on_checks) return refuse(unproven_instance());
   if (auto full = take_inbound_slot(*instance)) return refuse(std::move(*full));
   timeouts_ = instance->timeouts;
   if (instance->proxy_protocol != model::ProxyProtocol::None)

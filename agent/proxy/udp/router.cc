@@ -271,6 +271,7 @@ UdpRouter::Choice UdpRouter::choose(const Flow& flow, const UdpTarget& asked, Pi
   for (; attempts.next(worker_.selector(), question, now); attempts.exclude()) {
     UdpTarget target = target_at(attempts.service(asked.called), pinned.port);
     target.is_last = !attempts.has_other(worker_.selector(), question, now);
+    target.relies_on_checks = attempts.relies_on_checks();
     target.among = &attempts.candidates();
     target.candidate = std::move(attempts.chosen());
     const auto past = history_.empty() ? history_.end() : history_.find(target.key());

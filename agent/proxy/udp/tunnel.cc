@@ -1,6 +1,7 @@
 #include "agent/proxy/udp/tunnel.h"
 
 #include "agent/proxy/auth/client_ip.h"
+#include "agent/proxy/balancing/unproven.h"
 #include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/udp/router.h"
 #include "net/socket/tcp_limits.h"
@@ -11,10 +12,11 @@ using model::ReasonCode;
 
 std::string UdpTarget::key() const {
   const MeshEndpoint* at = candidate.endpoint.get();
-  return fmt::format("{}{}\n{}\n{}\n{}\n{}\n{}\n{}", source, user,
+  return fmt::format("{}{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}", source, user,
                      sender.ip.is_loopback() ? std::string() : sender.ip.to_string(), called, service, port,
                      at == nullptr ? std::string_view() : std::string_view(at->node_id.text()),
-                     at == nullptr ? std::string_view() : std::string_view(at->instance_id));
+                     at == nullptr ? std::string_view() : std::string_view(at->instance_id),
+                     relies_on_checks);
 }
 
 UdpTunnel::UdpTunnel(ConnectionTable& table, UdpRouter& router, UdpTarget target, Numbers numbers,
@@ -77,6 +79,7 @@ void UdpTunnel::dial_local() {
   if (auto fault = check_udp_port(instance, target_.port)) return fail(std::move(*fault), true);
   const model::Decision decision = decide(instance->id, instance);
   if (!decision.allowed) return fail({decision.reason, "denied by this host's policy", decision.rule}, false);
+  if (instance->unproven && target_.relies_on_checks) return fail(unproven_instance(), true);
   UdpDelivery::Options options{target_.port, target_.caller(),
                                local_client(snapshot, target_.sender, std::nullopt), nullptr, source_.text()};
   delivery_ = std::make_unique<UdpDelivery>(table_.udp(), *instance, std::move(options),
@@ -99,6 +102,7 @@ void UdpTunnel::dial_remote() {
   Preface preface;
   preface.udp_instance = endpoint.instance_id;
   preface.port = target_.port;
+  preface.relies_on_checks = target_.relies_on_checks;
   preface.source_address = target_.sender.to_string();
   dial_ = std::make_unique<RemoteDial>(worker_, source_, std::move(host), std::move(preface),
                                        static_cast<DialObserver&>(*this));

@@ -36,7 +36,8 @@ struct UdpTarget {
   std::string port{};
   Candidate candidate{};  // without an endpoint, the tunnel only waits for `service` to be loaded
   Candidates* among = nullptr;
-  bool is_last = false;  // there is no other instance to try
+  bool is_last = false;           // there is no other instance to try
+  bool relies_on_checks = false;  // see balancing/unproven.h
 
   [[nodiscard]] std::string key() const;
   [[nodiscard]] std::string caller() const { return source.budget_name() + user; }
