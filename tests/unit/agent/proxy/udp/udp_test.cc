@@ -25,10 +25,11 @@ struct Senders final : DatagramSource {
     return true;
   }
   void send(std::uint64_t socket, ByteView payload, const net::Address& to = kLogs) {
-    receiver->on_datagram({socket, 1000, {net::IpAddress::loopback(), 40'000}, to}, {.uid = 1000}, payload);
+    receiver->on_datagram({socket, uid, {net::IpAddress::loopback(), 40'000}, to}, {.uid = uid}, payload);
     receiver->on_batch_end(0);
   }
 
+  std::uint32_t uid = 1000;
   DatagramReceiver* receiver = nullptr;
   std::map<std::uint64_t, std::vector<Bytes>> replies;
 };
@@ -431,6 +432,122 @@ TEST_CASE("udp: what an application sends to a denied caller is counted, and its
   REQUIRE(hosts.until([&] { return hosts.on_b.received.size() == 2; }));
   EXPECT_EQ(hosts.on_b.clients.size(), 1);
   EXPECT(hosts.senders.replies.empty());
+}
+
+// Returns once the datagrams are in the client's socket, which a busy kernel may delay.
+void push(UdpHosts& hosts, Application& application, const std::vector<Bytes>& datagrams) {
+  const net::Address client = *application.clients.begin();
+  for (const Bytes& datagram : datagrams) application.socket->send(client, datagram);
+  application.received.clear();
+  application.socket->send(application.socket->local(), "last");
+  REQUIRE(hosts.until([&] { return !application.received.empty(); }));
+  application.clients = {client};
+}
+
+TEST_CASE("udp: replies from the time of a denial are dropped, although the caller is allowed again") {
+  UdpHosts hosts({.udp_reply_wait = hours(1)});
+  Host* host = &hosts.b;
+  Application* application = &hosts.on_b;
+  SUBCASE("on another host") {}
+  SUBCASE("on the same host") {
+    host = &hosts.a;
+    application = &hosts.on_a;
+    hosts.offer({hosts.a.endpoint("logs-1")});
+  }
+  hosts.senders.send(1, "subscribe");
+  REQUIRE(hosts.until([&] { return hosts.calls("succeeded") != 0; }));
+  host->rules({}, IntentionAction::Deny);
+  host->publish();
+  REQUIRE(hosts.until([&] { return hosts.a.metric("meshd_proxy_open_connections") == 0; }));
+  push(hosts, *application, std::vector<Bytes>(300, "secret"));  // more than one read discards
+  host->allow_all();
+  host->publish();
+  push(hosts, *application, {"allowed"});
+  host->allow_all();  // other changes of policy discard nothing
+  host->publish();
+  hosts.senders.send(1, "again");
+  REQUIRE(hosts.until([&] { return !hosts.senders.replies[1].empty(); }));
+  EXPECT(hosts.senders.replies[1] == std::vector<Bytes>{"allowed"});
+  EXPECT_EQ(host->metric("meshd_proxy_udp_dropped_total", {"source=\"web\"", "RESET_BY_SOURCE"}), 300);
+}
+
+TEST_CASE("udp: replies from the time of a denial do not survive a restart") {
+  UdpHosts hosts({.udp_reply_wait = hours(1)});
+  hosts.senders.send(1, "subscribe");
+  REQUIRE(hosts.until([&] { return !hosts.on_b.clients.empty(); }));
+  hosts.b.rules({}, IntentionAction::Deny);
+  hosts.b.publish();
+  REQUIRE(hosts.until([&] { return hosts.a.metric("meshd_proxy_open_connections") == 0; }));
+  push(hosts, hosts.on_b, {"secret"});
+
+  hosts.b.allow_all();  // only the successor learns of this
+  Successor next(hosts, hosts.b);
+  MeshEndpoint instance = hosts.b.endpoint("logs-1");
+  instance.mesh = next.host.proxy->inbound_address().address();
+  hosts.offer({instance});
+  next.take_over();
+  push(hosts, hosts.on_b, {"allowed"});
+  hosts.senders.send(1, "again");
+  REQUIRE(hosts.until([&] { return !hosts.senders.replies[1].empty(); }));
+  EXPECT(hosts.senders.replies[1] == std::vector<Bytes>{"allowed"});
+  EXPECT_EQ(hosts.b.metric("meshd_proxy_udp_dropped_total", {"source=\"web\"", "RESET_BY_SOURCE"}), 1);
+}
+
+TEST_CASE("udp: a flow that has become another caller does not resume with the others of its tunnel") {
+  UdpHosts hosts;
+  const auto second_user_is = [&](const std::string& service) {
+    hosts.a.next.processes =
+        std::make_shared<const ProcessRules>(std::vector<ProcessRule>{{"web", 1000}, {service, 1001}});
+  };
+  second_user_is("web");
+  hosts.a.publish();
+  for (const std::uint32_t uid : {1000U, 1001U}) {
+    hosts.senders.uid = uid;
+    hosts.senders.send(uid, "subscribe");
+  }
+  REQUIRE(hosts.until([&] { return hosts.on_b.clients.size() == 2; }));
+  REQUIRE_EQ(hosts.b.metric("meshd_proxy_accepted_total"), 1);
+
+  second_user_is("other");
+  hosts.a.ids.services["other"] = hosts.authority.service("other", hosts.a.node_id);
+  Successor next(hosts, hosts.a);
+  next.take_over();
+  REQUIRE(hosts.until([&] { return next.is_alone; }));
+  for (const net::Address& client : hosts.on_b.clients) hosts.on_b.socket->send(client, "for web");
+  REQUIRE(hosts.until([&] {
+    const double dropped = hosts.b.metric("meshd_proxy_udp_dropped_total", {"source=\"web\""});
+    return static_cast<double>(next.senders.replies.size()) + dropped == 2;
+  }));
+  EXPECT(next.senders.replies.contains(1000));
+  EXPECT(!next.senders.replies.contains(1001));
+}
+
+TEST_CASE("udp: only a flow that addresses an unproven instance reaches it") {
+  UdpHosts hosts;
+  Host* host = &hosts.b;
+  Application* rebooted = &hosts.on_b;
+  SUBCASE("on another host") {}
+  SUBCASE("on the same host") {
+    host = &hosts.a;
+    rebooted = &hosts.on_a;
+  }
+  LocalInstances instances = *host->next.instances;
+  instances.at("logs-1").unproven = true;
+  host->next.instances = std::make_shared<const LocalInstances>(instances);
+  host->publish();
+  MeshEndpoint stale = host->endpoint("logs-1");
+  stale.checked = true;
+  const net::Address registered{net::IpAddress::v4(0x0a000003), 514};
+  hosts.offer({stale}, {{registered, hash_of(stale), "udp/514", 0}});
+  hosts.senders.send(0, "pinned", direct_capture_address(kLogs.ip, registered));
+  REQUIRE(hosts.until([&] { return !rebooted->received.empty(); }));
+
+  hosts.senders.send(1, "balanced");
+  REQUIRE(hosts.until([&] { return hosts.dropped("INSTANCE_UNKNOWN") == 1; }));
+  hosts.offer({stale, hosts.c.endpoint("logs-1")});
+  for (std::uint64_t socket = 1; socket <= 20; ++socket) hosts.senders.send(socket, "balanced");
+  REQUIRE(hosts.until([&] { return hosts.on_c.received.size() == 20; }));
+  EXPECT(rebooted->received == std::vector<Bytes>{"pinned"});
 }
 
 TEST_CASE("udp: another caller cannot resume a flow by its name") {
