@@ -5,6 +5,7 @@
 #include "agent/callers/caller_watch.h"
 #include "agent/capture/refusing_writer.h"
 #include "agent/doctor/proxy_protocol.h"
+#include "agent/doctor/reverted_servers.h"
 #include "agent/doctor/service_tls.h"
 #include "agent/library/access.h"
 #include "agent/library/grpc_server.h"
@@ -115,6 +116,7 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
   traces_ = &add<agent::TraceExporter>(loop_, metrics, config.node, rng.fork());
   traces_->reload(config);
   add<agent::doctor::ProxyMismatchCheck>(proxy.failures(), metrics);
+  add<agent::doctor::RevertedServersCheck>();
   add<SeriesExpiry>(loop_, metrics, proxy);
   if (options.dev) {
     add<agent::DevListeners>(geteuid() == 0);

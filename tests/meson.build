@@ -124,6 +124,7 @@ e2e_tests = {
   'udp_capture': {'needs': needs_bpf},
   'senders': {'needs': needs_bpf},
   'server_hosts': {'full': true},
+  'reverted_server': {'full': true},
   'port_ranges': {'needs': needs_bpf + ['[programs]'], 'full': true},
   'port_ranges_nftables': {'script': 'port_ranges', 'args': [build_root, 'nftables'], 'needs': needs_bpf + ['[programs]'], 'full': true},
   'client_isolation': {'alone': true, 'full': true, 'timeout': 600},

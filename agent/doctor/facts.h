@@ -221,6 +221,7 @@ struct DoctorFacts {
   std::vector<model::Finding> service_tls{};
   std::optional<TracesFact> traces{};  // none: nothing is recorded
   std::vector<model::Finding> library_mode{};
+  std::vector<model::Finding> reverted{};  // an error here is why the servers send no catalog
 };
 
 }  // namespace mesh::agent

@@ -280,7 +280,9 @@ std::vector<Finding> findings_of(const DoctorFacts& facts) {
   const std::optional<Finding> wrong_clock = doctor::clock_blocks_connection(facts);
   if (wrong_clock) out.push_back(*wrong_clock);
   else if (facts.clock_ahead) out.push_back(of_clock(*facts.clock_ahead));
-  if (facts.servers && !wrong_clock) out.push_back(of_servers(*facts.servers, facts.servers->local && has_expired_node_certificate(facts)));
+  doctor::append(out, facts.reverted);
+  if (facts.servers && !wrong_clock && doctor::first_error(facts.reverted) == nullptr)
+    out.push_back(of_servers(*facts.servers, facts.servers->local && has_expired_node_certificate(facts)));
   if (facts.keys) out.push_back(of_keys(*facts.keys));
   if (facts.pool) out.push_back(of_pool(*facts.pool, facts.node));
   add_clone_findings(facts.clone, out);

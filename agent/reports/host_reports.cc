@@ -1,22 +1,26 @@
 #include "agent/reports/host_reports.h"
 
 #include <algorithm>
+#include <limits>
 #include <set>
 
 #include "agent/doctor/findings.h"
 #include "agent/doctor/look.h"
+#include "agent/doctor/reverted_servers.h"
 
 namespace mesh::agent {
 namespace {
 
 constexpr Duration kHostReportTimeout = seconds(5);
 constexpr Duration kHostReportRetry = seconds(2);
+// Reverted servers send this host no catalog, but have a leader that accepts its report.
+constexpr std::uint64_t kRevertedServersTerm = std::numeric_limits<std::uint64_t>::max();
 
 // Other warnings are advice, or appear on healthy hosts.
 bool is_present_fault(const model::Finding& finding) {
   constexpr auto kFaultWarnings = std::to_array<std::string_view>(
-      {"certificates", "clock", "closed ports", "data", "descriptors", "egress", "keys", "services",
-       "snapshots", "tokens", "traces", "traffic"});
+      {"certificates", "clock", "closed ports", "data", "descriptors", "egress", "keys", "reverted",
+       "services", "snapshots", "tokens", "traces", "traffic"});
   return finding.level == model::FindingLevel::Error ||
          (finding.level == model::FindingLevel::Warning &&
           std::ranges::count(kFaultWarnings, finding.check) != 0);
@@ -125,7 +129,9 @@ void HostReports::on_view(const AgentView& view) {
   const model::Server* server = view.catalog.server_on(view.local.node().id);
   server_ = server != nullptr;
   leader_ = server_ && server->address == view.leader;
-  const std::uint64_t term = view.connected && !view.leader.empty() ? view.term : 0;
+  std::uint64_t term = view.has_leader() ? view.term : 0;
+  if (doctor::is_ahead_of_servers(view)) term = kRevertedServersTerm;
+  if ((term == kRevertedServersTerm) != (term_ == kRevertedServersTerm)) check_soon();
   if (std::exchange(term_, term) != term) send_timer_.start_after(Duration{});
 }
 

@@ -5,6 +5,7 @@
 #include "base/telemetry/log.h"
 #include "base/mutant.h"
 #include "model/catalog/topic_changes.h"
+#include "model/problems/reverted_servers.h"
 #include "net/loop/loop.h"
 
 namespace mesh::agent {
@@ -190,6 +191,8 @@ void Replica::drop_stream(const Error& why) {
     told_at_ = loop_.now();
   }
   if (why.code == Code::Corrupt) distrust_ = true;
+  const bool was_ahead = failure_ && failure_->code == model::kServersRevertedCode;
+  const bool announce = std::exchange(connected_, false) || was_ahead || why.code == model::kServersRevertedCode;
   failure_ = why;
   silence_.stop();
   update_.stop();
@@ -197,7 +200,7 @@ void Replica::drop_stream(const Error& why) {
   stream_.reset();
   retry_.start_after(rng_.between(backoff_ / 2, backoff_));
   backoff_ = std::min(backoff_ * 2, unreached ? kReplicaUnreachedRetryMax : kReplicaRetryMax);
-  if (std::exchange(connected_, false)) on_change_();
+  if (announce) on_change_();
 }
 
 }  // namespace mesh::agent

@@ -63,7 +63,7 @@ class Replica final : private net::RpcStreamObserver {
   [[nodiscard]] const model::Catalog& catalog() const { return catalog_; }
   [[nodiscard]] bool ready() const { return ready_; }          // has been whole once
   [[nodiscard]] bool connected() const { return connected_; }  // the stream stands and has delivered
-  // Why the last stream ended; none while connected. A change of this alone is not announced.
+  // Why the last stream ended; none while connected. A change of this alone is announced only for reverted servers.
   [[nodiscard]] const std::optional<Error>& failure() const { return failure_; }
   // The catalog was current on the leader at this time, as far as is known.
   [[nodiscard]] MonoTime fresh_at() const { return fresh_at_; }

@@ -18,6 +18,7 @@
 #include "model/plan/route_warnings.h"
 #include "cli/policy/intention_notes.h"
 #include "cli/policy/intention_writer.h"
+#include "cli/policy/unenforced_changes.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
 
@@ -364,6 +365,7 @@ Status apply_policy(Invocation& run, const model::PolicyFile& file) {
   Applying applying(run, *client);
   Status written = applying.apply(file, datacenters);
   if (run.json()) run.print_json(JsonValue(applying.take_told()));  // also of what was written before a failure
+  if (written.ok()) warn_of_unenforced_changes(run);
   return written.ok() && run.has("wait") ? show_rollout(run) : written;
 }
 

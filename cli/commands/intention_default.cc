@@ -4,6 +4,7 @@
 #include "cli/commands/policy.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "cli/policy/unenforced_changes.h"
 
 namespace mesh::cli {
 namespace {
@@ -75,6 +76,7 @@ Status set_default(Invocation& run) {
   if (change)
     MESH_TRY_STATUS(client->call(net::HttpMethod::Put, "/v1/mesh/intentions/default",
                                  fmt::format(R"({{"DefaultAction":"{}"}})", word)));
+  if (change) warn_of_unenforced_changes(run);
   const std::string result(enum_text(change ? action : current));
   if (!run.json()) run.print(preview.text);
   show_record_notes(run, preview.notes);

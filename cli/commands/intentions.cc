@@ -8,6 +8,7 @@
 #include "model/plan/intention_file.h"
 #include "cli/policy/intention_notes.h"
 #include "cli/policy/intention_writer.h"
+#include "cli/policy/unenforced_changes.h"
 #include "cli/hints.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
@@ -157,6 +158,7 @@ Status set(Invocation& run, std::string_view action) {
     MESH_TRY_STATUS(edit_intention(*client, run.argument(0), run.argument(1), written_over));
   }
   rule_name_warnings(*client, {run.argument(0), run.argument(1)}).print();
+  warn_of_unenforced_changes(run);
   run.show(JsonValue(true), fmt::format("{} -> {}: {}{}{}\n", run.argument(0), run.argument(1), action, run.has("jwt") ? " with a token" : "",
                                         requests ? " matching requests; the default action applies to the rest" : ""));
   return {};
@@ -173,6 +175,7 @@ Status grant(Invocation& run) {
   const JsonValue body(JsonMembers{{"For", JsonValue(life)}, {"Why", JsonValue(run.flag("why"))}});
   MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/mesh/grants?" + pair_query(run), json_text(body)));
   rule_name_warnings(*client, {run.argument(0), run.argument(1)}).print();
+  warn_of_unenforced_changes(run);
   run.show(JsonValue(true), fmt::format("{} -> {}: allowed for {}, then intentions apply again\n", run.argument(0), run.argument(1), life));
   return {};
 }
@@ -207,6 +210,7 @@ Status audit(Invocation& run) { return set(run, "audit"); }
 
 Status revoke_grant(Invocation& run) {
   MESH_TRY(answer, run.call(net::HttpMethod::Delete, "/v1/mesh/grants?" + pair_query(run)));
+  warn_of_unenforced_changes(run);
   run.show(JsonValue(true), fmt::format("{} -> {}: grant revoked; intentions apply again\n", run.argument(0), run.argument(1)));
   return {};
 }
@@ -231,6 +235,7 @@ Status grants(Invocation& run) {
 
 Status remove_intention(Invocation& run) {
   MESH_TRY(answer, run.call(net::HttpMethod::Delete, "/v1/connect/intentions/exact?" + pair_query(run)));
+  warn_of_unenforced_changes(run);
   run.show(JsonValue(true), fmt::format("{} -> {}: intention deleted\n", run.argument(0), run.argument(1)));
   return {};
 }

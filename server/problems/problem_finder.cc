@@ -4,6 +4,7 @@
 #include "base/text/scan.h"
 #include "model/names.h"
 #include "model/policy/authorize.h"
+#include "model/problems/reverted_servers.h"
 #include "server/problems/causes.h"
 #include "server/problems/problem_text.h"
 
@@ -189,6 +190,11 @@ model::Problem finding_problem(const HostFinding& found) {
   problem.since = since;
   problem.named_nodes = problem.named_agents = {problem.node = node};
   problem.actions.push_back(doctor_action(node));
+  if (finding.check == model::kRevertedCheck) {
+    problem.kind = "cluster";
+    problem.rule = model::kRevertedRule;
+    problem.title = fmt::format("{}, as reported by {}", model::kRevertedTitle, node);
+  }
   return problem;
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "model/problems/reverted_servers.h"
 #include "server/state/members.h"
 
 namespace mesh::server {
@@ -12,6 +13,11 @@ constexpr Duration kSaveBeginTime = seconds(7);  // to obtain the read index
 // Longer than an election. A lock holder that waits on an isolated server must learn of it.
 constexpr Duration kLeaderSilenceMax = seconds(2);
 constexpr Duration kContactCheckInterval = seconds(1);
+constexpr Duration kAgentAheadCheckTime = seconds(1);  // the agent may find a better server meanwhile
+
+std::uint64_t served_index(const ServiceParts& parts) {
+  return std::max(parts.host.core().applied().value(), parts.state().catalog().index());
+}
 
 // Any member may send a read. KvReads checks the token for each key.
 Result<Caller> authorize_kv_read(const State& state, const AnyRequest& request) {
@@ -23,10 +29,8 @@ Result<Caller> authorize_kv_read(const State& state, const AnyRequest& request) 
 ReadService::ReadService(ServiceParts parts, std::function<void(const std::string& node_id)> on_stream_end)
     : parts_(std::move(parts)),
       watches_(parts_.loop,
-               {[this] {
-                  return std::max(parts_.host.core().applied().value(), parts_.state().catalog().index());
-                },
-                [this] { return parts_.host.state_age(); }, std::move(on_stream_end)},
+               {[this] { return served_index(parts_); }, [this] { return parts_.host.state_age(); },
+                std::move(on_stream_end)},
                parts_.metrics),
       kv_reads_(
           parts_.loop, [this]() -> const State& { return parts_.state(); },
@@ -90,7 +94,26 @@ Result<model::HistoryResponse> ReadService::history(const Request<model::History
 
 void ReadService::watch(Request<model::WatchRequest>& request, PendingStream pending) {
   if (!request.peer.id.empty()) request.message.node_id = request.peer.id;  // proven, not claimed
+  const std::uint64_t known = request.message.known_index;
+  const bool has_leader =
+      parts_.host.core().leader() != raft::kNoServer && parts_.host.leader_contact() <= kLeaderSilenceMax;
+  if (has_leader && known > served_index(parts_)) return reject_agent_ahead(known, std::move(pending));
   if (auto stream = pending.take()) watches_.subscribe(request.message, std::move(stream));
+}
+
+// Agents hold only committed changes, and a consistent read covers all of those. If the agent is still ahead
+// after one, this server is not merely lagging: the cluster has lost changes.
+void ReadService::reject_agent_ahead(std::uint64_t known, PendingStream pending) {
+  auto reject = [this, known, pending = std::move(pending)](const Result<raft::Index>& index) mutable {
+    if (!index.ok() || known <= std::max(index->value(), served_index(parts_)))
+      return pending.finish(error(Code::Unavailable, "this server was behind the agent at index {}", known));
+    pending.finish(
+        error(model::kServersRevertedCode,
+              "the servers were reverted to an older copy and lost later changes: they are at index {}, "
+              "behind the agent at {}",
+              served_index(parts_), known));
+  };
+  parts_.calls.read(model::ReadMode::Consistent, parts_.loop.now() + kAgentAheadCheckTime, std::move(reject));
 }
 
 void ReadService::save(const Request<model::SaveRequest>& request, PendingStream pending) {

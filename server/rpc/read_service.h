@@ -25,6 +25,7 @@ class ReadService final : public Service {
   void kv_read(Request<model::KvReadRequest>& request, net::RpcReply reply);
   [[nodiscard]] Result<model::HistoryResponse> history(const Request<model::HistoryRequest>& request) const;
   void watch(Request<model::WatchRequest>& request, PendingStream pending);
+  void reject_agent_ahead(std::uint64_t known, PendingStream pending);
   void save(const Request<model::SaveRequest>& request, PendingStream pending);
   void check_leader_contact();
 

@@ -4,6 +4,7 @@
 #include "agent/http_api/routes.h"
 #include "base/clock.h"
 #include "model/problems/problem_list.h"
+#include "model/problems/reverted_servers.h"
 
 namespace mesh::agent {
 namespace {
@@ -41,6 +42,23 @@ void finish_problems_poll(ProblemsQuery query, model::ProblemList list) {
   (*timer)->start_at(next);
 }
 
+model::ProblemList reverted_problem_list(const Error& why, WallTime since) {
+  model::ProblemList list{.time = since, .stale = true, .stale_reason = "the servers were reverted"};
+  model::Problem& problem = list.problems.emplace_back();
+  problem.id = model::kRevertedProblemId;
+  problem.severity = model::ProblemSeverity::Critical;
+  problem.kind = "cluster";
+  problem.rule = model::kRevertedRule;
+  problem.title = model::kRevertedTitle;
+  problem.cause =
+      "Changes made after that copy are lost. This host enforces its old intentions and gets no changes.";
+  problem.since = since;
+  problem.evidence = {fmt::format("A server reports: {}.", why.message)};
+  problem.actions = {{.kind = "advice", .text = fmt::format("To recover, {}.", model::kRevertedFix)}};
+  list.hash = problem_list_hash(list);
+  return list;
+}
+
 void report_server_outage(ProblemsQuery query) {
   const ApiParts& parts = query.call->parts();
   const AgentView& view = *parts.catch_up.view();
@@ -52,6 +70,8 @@ void report_server_outage(ProblemsQuery query) {
       view.replica_ready ? std::max(parts.loop.now() - view.fresh_at, Duration{}) : Duration{};
   const WallTime since =
       std::chrono::floor<seconds>(wall_now() - view.clock_ahead.value_or(Duration{}) - age);
+  if (view.watch_failure && view.watch_failure->code == model::kServersRevertedCode)
+    return finish_problems_poll(std::move(query), reverted_problem_list(*view.watch_failure, since));
   finish_problems_poll(std::move(query), model::outage_problem_list(outage, since));
 }
 
