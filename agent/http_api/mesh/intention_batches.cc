@@ -47,8 +47,9 @@ Status add_batch_write(const JsonValue& item, model::IntentionBatchCommand& batc
 Status add_batch_deletion(const JsonValue& item, model::IntentionBatchCommand& batch) {
   MESH_TRY_STATUS(check_batch_fields(item, {"SourceName", "CAS"}));
   MESH_TRY(cas, batch_item_cas(item));
-  batch.deletions.push_back(
-      {.source = item.string_at("SourceName"), .destination = batch.destination, .cas = cas});
+  batch.deletions.push_back({.source = stored_source_name(item.string_at("SourceName")),
+                             .destination = batch.destination,
+                             .cas = cas});
   return {};
 }
 

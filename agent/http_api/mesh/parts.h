@@ -80,5 +80,7 @@ struct MeshParts {
 // Reads the parameters `service` and `since`.
 [[nodiscard]] Result<model::FlowsRequest> flows_request(const Call& call);
 [[nodiscard]] Result<model::Intention> intention_from_request(const JsonValue& json);
+// The name under which a source is stored, also for Consul's "default/web" and "peer:west/web".
+[[nodiscard]] std::string stored_source_name(std::string_view text);
 
 }  // namespace mesh::agent

@@ -178,6 +178,8 @@ void put(std::unique_ptr<Call> call, const Pair* pair, void (*answer)(Call&, con
 
 }  // namespace
 
+std::string stored_source_name(std::string_view text) { return source_name(text); }
+
 Result<model::Intention> intention_from_request(const JsonValue& json) {
   JsonMembers fields = json.members();
   const bool has_site = std::erase_if(fields, [](const auto& field) { return is_site_field(field.first); }) != 0;

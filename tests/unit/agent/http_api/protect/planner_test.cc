@@ -455,4 +455,11 @@ TEST_CASE("under any intentions, no step overrides a denial or cuts off a caller
   }
 }
 
+TEST_CASE("a deletion in a batch accepts Consul's spellings of the source") {
+  const auto body = R"({"Deletions": [{"SourceName": "default/web"}, {"SourceName": "peer:west/web"}]})";
+  const auto batch = intention_batch_from(parse_json(body).value(), "db").value();
+  EXPECT_EQ(batch.deletions.at(0).source, "web");
+  EXPECT_EQ(batch.deletions.at(1).source, "peer/west/web");
+}
+
 }  // namespace mesh::agent::protect_planner_test
