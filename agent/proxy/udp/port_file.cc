@@ -47,11 +47,14 @@ std::optional<UdpPortRecord> decode_udp_slot(ByteView slot, std::uint16_t port) 
   const std::size_t service_bytes = static_cast<std::uint8_t>(slot[52]);
   if ((!is_v4 && slot[0] != '6') || port == 0) return std::nullopt;
   if (kUdpSlotHeadBytes + source_bytes + service_bytes > kUdpSlotBytes) return std::nullopt;
-  return UdpPortRecord{{udp_slot_address(slot.substr(1), is_v4), port},
+  UdpPortRecord record{{udp_slot_address(slot.substr(1), is_v4), port},
                        {udp_slot_address(slot.substr(17), is_v4), read_be16(slot.substr(33))},
                        {read_be64(slot.substr(35)), read_be64(slot.substr(43))},
                        std::string(slot.substr(kUdpSlotHeadBytes, source_bytes)),
                        std::string(slot.substr(kUdpSlotHeadBytes + source_bytes, service_bytes))};
+  // An IPv4-mapped address is read as IPv4, and no socket has addresses of two families.
+  if (record.local.ip.is_v4() != record.target.ip.is_v4()) return std::nullopt;
+  return record;
 }
 
 }  // namespace

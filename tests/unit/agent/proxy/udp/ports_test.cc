@@ -170,4 +170,16 @@ TEST_CASE("udp ports: a corrupt or shared file is ignored") {
   (void)site.open(8);
 }
 
+TEST_CASE("udp ports: a record with addresses of two families is skipped") {
+  const TempDir dir = TempDir::make().value();
+  Bytes slot(128, '\0');
+  slot[0] = '6';
+  Bytes mapped = slot;
+  mapped[11] = mapped[12] = '\xff';  // the socket's address
+  REQUIRE(write_file_atomic(dir.file("ports"), slot + mapped + slot, {.mode = 0600}).ok());
+  const auto records = UdpPortFile(dir.file("ports")).read();
+  REQUIRE(records.size() == 1);
+  EXPECT_EQ(records.front().local.port, 2);
+}
+
 }  // namespace mesh::proxy::udp_ports_test
