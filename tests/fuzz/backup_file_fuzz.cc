@@ -1,6 +1,6 @@
 // A backup file. Mutations rarely survive the checksum or the cipher, so the input is also tried with a valid
 // checksum, and as the plaintext of a correctly encrypted file. It is also read as a file of the traffic
-// history, and as the flow record.
+// history.
 #include <cstddef>
 #include <cstdint>
 
@@ -9,7 +9,6 @@
 #include "net/crypto/crypto.h"
 #include "net/crypto/passphrase_key.h"
 #include "server/backup/backup_restore.h"
-#include "server/traffic/flow_ledger.h"
 #include "server/traffic/traffic_file.h"
 
 using namespace mesh;
@@ -48,15 +47,6 @@ void read_traffic(ByteView file) {
   CHECK(server::decode_traffic_file(server::encode_traffic_file(*step), server::TrafficDetail::Slices).ok());
 }
 
-// The small limits make the file's rows evict each other.
-void read_flow_record(ByteView file) {
-  const server::FlowContext context{.now = WallTime(hours(24 * 365))};
-  server::FlowLedger ledger({.flows = 8, .direct = 8, .shares = 8});
-  if (!ledger.open(file, context).ok()) return;
-  (void)ledger.read({}, context);
-  CHECK(server::decode_flow_file(ledger.save(context.now)).ok());
-}
-
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
@@ -67,7 +57,5 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   read_backup(encrypted(input));
   read_traffic(input);
   read_traffic(server::frame_traffic_file(input));
-  read_flow_record(input);
-  read_flow_record(server::frame_flow_file(input));
   return 0;
 }

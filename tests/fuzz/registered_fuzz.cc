@@ -10,6 +10,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (const auto refusing = mesh::agent::parse_refusing({reinterpret_cast<const char*>(data), size}); refusing.ok()) {
     const auto again = mesh::agent::parse_refusing(to_text(*refusing));
     CHECK(again.ok() && again->written == refusing->written && again->dials == refusing->dials);
+    CHECK(refusing->dials.size() <= mesh::proxy::kRefusingAddressesMax && refusing->is_current(refusing->written));
+    CHECK(!refusing->is_current(mesh::MonoTime::max()) || refusing->written > mesh::MonoTime::max() - mesh::agent::kRefusingLease);
   }
   const auto taken = mesh::agent::parse_registered({reinterpret_cast<const char*>(data), size});
   if (!taken.ok()) return 0;
