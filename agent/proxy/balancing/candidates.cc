@@ -75,6 +75,7 @@ struct InstanceState {
   MonoTime warm_at = MonoTime::min();  // end of its slow start
   double turns = 0;               // that it may take while it starts
   bool usable = false;
+  net::Address mesh{};            // as in the list
 
   [[nodiscard]] bool ejected() const { return try_at != kNever; }
 
@@ -195,15 +196,16 @@ void Candidates::take(EndpointList list, MonoTime now) {
     InstanceState& state = *states_[n];
     if (const std::uint64_t since = (*list_)[n].silent_since; std::exchange(state.silent_since, since) != since) state.silent_at = now;
     const bool was_usable = std::exchange(state.usable, (*list_)[n].usable());
-    if (was_usable || !state.usable || first) continue;
-    // What its checks say now is newer than what made it be ejected.
+    const bool moved = std::exchange(state.mesh, (*list_)[n].mesh) != (*list_)[n].mesh;
+    if ((was_usable && !moved) || !state.usable || first) continue;
+    // What its checks say now, or its new address, is newer than what made it be ejected.
     state.try_at = kNever;
     state.trying = state.outlier = state.unresponsive = state.abandoned = false;
     state.slower_than = {};
     state.ejections = 0;
     state.failed_requests = 0;
     state.answer_ns = state.failing = state.errors = 0;
-    state.start_slowly(now, options_.slow_start);
+    if (!was_usable) state.start_slowly(now, options_.slow_start);
   }
   if (first) compare_at_ = now + options_.comparison_interval;
   regroup();

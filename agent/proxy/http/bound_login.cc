@@ -46,8 +46,8 @@ HttpPools::Agent* BoundLogin::application(HttpPools& pools, const LocalInstance&
 HttpPools::Agent* BoundLogin::agent(HttpPools& pools, HttpPools::AgentKey key, const Attempts& selected,
                                     bool create) {
   const MeshEndpoint& endpoint = selected.endpoint();
-  std::string destination = fmt::format("{}\n{}\n{}\n{}", key.service, endpoint.instance_id, selected.port(),
-                                        endpoint.node_id.text());
+  std::string destination = fmt::format("{}\n{}\n{}\n{}\n{}", key.service, endpoint.instance_id,
+                                        selected.port(), endpoint.node_id.text(), key.host.to_string());
   if (HttpPools::Agent* found = find(destination, create); found != nullptr || !create) return found;
   key.version = sequential_ ? net::HttpPoolOptions::Version::Http1 : net::HttpPoolOptions::Version::Http2;
   return add(std::move(destination), pools.dedicated_agent(key, on_closed_));

@@ -1,5 +1,7 @@
 #include "agent/proxy/udp/tunnel.h"
 
+#include <algorithm>
+
 #include "agent/proxy/auth/client_ip.h"
 #include "agent/proxy/balancing/unproven.h"
 #include "agent/proxy/listeners/connection_table.h"
@@ -10,13 +12,29 @@ namespace mesh::proxy {
 
 using model::ReasonCode;
 
+namespace {
+
+// Whether the target's host has another address now.
+bool has_moved(const UdpTarget& target, const ProxySnapshot& snapshot) {
+  const auto known = find_endpoints(snapshot, target.service);
+  if (known == nullptr) return false;
+  const MeshEndpoint& dialed = *target.candidate.endpoint;
+  for (const auto& [port, endpoints] : known->udp_ports) {
+    const auto now = std::ranges::find(endpoints, dialed.node_id, &MeshEndpoint::node_id);
+    if (now != endpoints.end()) return !dialed.local && now->mesh != dialed.mesh;
+  }
+  return false;
+}
+
+}  // namespace
+
 std::string UdpTarget::key() const {
   const MeshEndpoint* at = candidate.endpoint.get();
-  return fmt::format("{}{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}", source, user,
+  return fmt::format("{}{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}\n{}", source, user,
                      sender.ip.is_loopback() ? std::string() : sender.ip.to_string(), called, service, port,
                      at == nullptr ? std::string_view() : std::string_view(at->node_id.text()),
                      at == nullptr ? std::string_view() : std::string_view(at->instance_id),
-                     relies_on_checks);
+                     at == nullptr || at->local ? std::string() : at->mesh.to_string(), relies_on_checks);
 }
 
 UdpTunnel::UdpTunnel(ConnectionTable& table, UdpRouter& router, UdpTarget target, Numbers numbers,
@@ -168,6 +186,7 @@ void UdpTunnel::fail(EndReport report, bool try_others) {
 void UdpTunnel::blame(const EndReport& report) {
   router_.avoid(key_);
   worker_.metrics().attempt_failed(destination_, report.reason);
+  if (has_moved(target_, *worker_.snapshot())) return;
   if (target_.among->failed(target_.candidate.use, {}, worker_.loop().now()))
     worker_.report_ejection(destination_, target_.candidate.endpoint->instance_id, "unreachable", report);
 }

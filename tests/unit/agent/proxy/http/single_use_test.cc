@@ -1,3 +1,4 @@
+#include "net/socket/sockets.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 
 namespace mesh::proxy::single_use_test {
@@ -51,6 +52,18 @@ TEST_CASE("a connection login keeps its connection despite single-use connection
   EXPECT_EQ(site.answer(net::http_request("GET", "/", {{"authorization", "NTLM abc"}})), "200 GET / ");
   EXPECT_EQ(site.get("/"), "200 GET / ");
   EXPECT_EQ(site.program.sessions.size(), 1U);
+}
+
+TEST_CASE("a connection login does not keep a connection to a host's old address") {
+  Site site(model::Protocol::Http, false);
+  EXPECT_EQ(site.answer(net::http_request("GET", "/", {{"authorization", "NTLM abc"}})), "200 GET / ");
+  const auto closed = net::bind_socket(net::Address{net::IpAddress::loopback(), 0}, {.type = SOCK_STREAM});
+  REQUIRE(closed.ok());
+  MeshEndpoint moved = site.two.b.endpoint("db-1");
+  moved.mesh = net::local_endpoint(closed->get()).address();
+  site.two.a.endpoints_of("db", {moved});
+  site.two.a.publish();
+  EXPECT(site.get("/").find("HOST_UNREACHABLE") != std::string::npos);
 }
 
 }  // namespace mesh::proxy::single_use_test

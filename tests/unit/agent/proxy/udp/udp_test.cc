@@ -249,6 +249,47 @@ TEST_CASE("udp: datagrams do not wait for a silent host as long as a connection 
   REQUIRE(hosts.until([&] { return hosts.on_c.received == std::vector<Bytes>{"new"}; }));
 }
 
+TEST_CASE("udp: flows follow a host to its new address, and the old one ejects nothing") {
+  UdpHosts hosts({.silence_timeout = hours(1)});
+  auto old = net::bind_socket(net::Address{net::IpAddress::loopback(), 0}, {.type = SOCK_STREAM});
+  REQUIRE(old.ok());
+  REQUIRE(::listen(old->get(), 8) == 0);
+  MeshEndpoint endpoint = hosts.b.endpoint("logs-1");
+  endpoint.mesh = net::local_endpoint(old->get()).address();
+  hosts.offer({endpoint});
+  hosts.senders.send(1, "waiting");
+
+  const net::Address registered{net::IpAddress::v4(0x0a000003), 514};
+  hosts.offer({hosts.b.endpoint("logs-1"), hosts.c.endpoint("logs-1")},
+              {{registered, hash_of(endpoint), "udp/514", 0, false}});
+  hosts.senders.send(2, "new flow", direct_capture_address(kLogs.ip, registered));
+  hosts.senders.send(1, "old flow");
+  const auto delivered = [&] { return hosts.on_b.received.size() + hosts.on_c.received.size(); };
+  REQUIRE(hosts.until([&] { return delivered() >= 2; }));
+  old->reset();
+  REQUIRE(hosts.until([&] { return delivered() == 3; }));
+  hosts.senders.send(3, "later", direct_capture_address(kLogs.ip, registered));
+  REQUIRE(hosts.until([&] { return delivered() == 4; }));
+  EXPECT(hosts.on_c.received.empty());
+  EXPECT_EQ(hosts.dropped(), 0);
+}
+
+TEST_CASE("udp: an ejection ends when the host's new address is known") {
+  UdpHosts hosts;
+  const auto old = net::bind_socket(net::Address{net::IpAddress::loopback(), 0}, {.type = SOCK_STREAM});
+  REQUIRE(old.ok());
+  MeshEndpoint endpoint = hosts.b.endpoint("logs-1");
+  endpoint.mesh = net::local_endpoint(old->get()).address();
+  const net::Address registered{net::IpAddress::v4(0x0a000003), 514};
+  const std::vector<DirectAddress> direct{{registered, hash_of(endpoint), "udp/514", 0, false}};
+  hosts.offer({endpoint, hosts.c.endpoint("logs-1")}, direct);
+  hosts.senders.send(1, "before", direct_capture_address(kLogs.ip, registered));
+  REQUIRE(hosts.until([&] { return !hosts.on_c.received.empty(); }));
+  hosts.offer({hosts.b.endpoint("logs-1"), hosts.c.endpoint("logs-1")}, direct);
+  hosts.senders.send(2, "after", direct_capture_address(kLogs.ip, registered));
+  REQUIRE(hosts.until([&] { return hosts.on_b.received == std::vector<Bytes>{"after"}; }));
+}
+
 TEST_CASE("udp: a deregistered instance's port receives nothing more") {
   UdpHosts hosts;
   hosts.senders.send(1, "first");
