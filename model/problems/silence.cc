@@ -24,7 +24,8 @@ bool includes_names(const ListOf<std::string>& all, const ListOf<std::string>& s
 // Such a problem may name a service, but only as one of its victims, which change with the traffic.
 bool is_infrastructure_rule(std::string_view rule) {
   return is_among(rule,
-                  "agent-down unreachable-host caller-host packet-loss host zone unreachable-peer finding");
+                  "agent-down unreachable-host caller-host address-change packet-loss host zone "
+                  "unreachable-peer finding");
 }
 
 // Whether the problem spreads by reaching more hosts.

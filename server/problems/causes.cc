@@ -13,6 +13,8 @@ namespace {
 constexpr std::string_view kRoutingKinds =
     "service-router service-splitter service-resolver http-route tcp-route";
 constexpr Duration kRegistrationLead = seconds(20);  // time for a new instance's first check to pass
+constexpr Duration kAddressChangeTime =
+    seconds(30);  // for calls to fail before and after the catalog has one
 constexpr ReasonSet kNoInstanceReasons{ReasonCode::NoHealthyInstance, ReasonCode::NoRoute};
 
 // In `cause` and `advice`, {0} is the destination and {1} its callers.
@@ -72,7 +74,9 @@ constexpr ReasonRule kReasonRules[] = {
     reason_rule({ReasonCode::ConnectTimeout}, "not-accepting", "{0} does not accept connections in time.",
                 "service"),
     reason_rule({ReasonCode::ResetByDestination}, "reset",
-                "{0} accepts connections and then resets or closes them.", "service"),
+                "{0} accepts connections and then resets or closes them.", "service",
+                "Read the log of {0}. If it closes HTTP connections that other requests share, set "
+                "single_use_connections in its service-defaults."),
     reason_rule(kTimeoutReasons, "timeout", "{0} does not respond before its callers time out.",
                 "service service-router service-resolver service-defaults proxy-defaults"),
     reason_rule(kTrustReasons, "tls", "A TLS handshake on the way from {1} to {0} fails.", "mesh"),
@@ -333,9 +337,44 @@ class SymptomDiagnosis {
     return callers_work && unreached.size() > 1 && unreached.size() * 2 > hosts.size() ? zone : std::string();
   }
 
+  [[nodiscard]] bool is_relevant_move(const model::ProblemEvent& event) const {
+    return event.kind == "node" && reason_.in(kNetworkReasons) &&
+           share_on_host(symptom_, event.node, true) > 0;
+  }
+
+  // Failures that continue after the change have another cause, such as a firewall that blocks the new
+  // address.
+  bool blame_address_change() {
+    std::vector<model::ProblemEvent> moves;  // oldest first
+    std::vector<std::string> hosts;
+    for (const model::ProblemEvent& event : context_.input.events) {
+      if (!is_relevant_move(event) || event.time < symptom_.since - kAddressChangeTime ||
+          event.time > symptom_.latest + model::kTrafficStep + kAddressChangeTime)
+        continue;
+      moves.push_back(event);
+      add_name(hosts, event.node);
+    }
+    double share = 0;
+    for (const std::string& host : hosts) share += share_on_host(symptom_, host, true);
+    if (share < 0.6 || moves.front().time > symptom_.since + model::kTrafficStep + kAddressChangeTime ||
+        symptom_.latest > moves.back().time + kAddressChangeTime)
+      return false;
+    problem_.node = moves.back().node;
+    problem_.id = "node " + problem_.node;
+    const std::string change = hosts.size() == 1
+                                   ? moves.back().summary
+                                   : fmt::format("Hosts {} changed their addresses.", name_list(hosts));
+    conclude("address-change", change + " Calls that used an old address failed.");
+    problem_.events = std::move(moves);
+    problem_.actions = {
+        advice_action("No action is needed if the change was intended and new calls succeed.")};
+    return true;
+  }
+
   bool blame_network() {
     if (!reason_.in(kNetworkReasons)) return false;
     dimension_ = "host";
+    if (blame_address_change()) return true;
     for (const model::Problem& loss : context_.packet_loss)
       if (share_on_host(symptom_, loss.node, true) >= 0.6) return adopt(loss);
     const std::string& from = caller_host_.value;
@@ -542,6 +581,7 @@ class SymptomDiagnosis {
     // A caller that was just deployed may send requests that the service rejects.
     if (is_instance_restart(event))
       return names(service_) || (names(symptom_.source) && factor(Status).value.starts_with('4'));
+    if (event.kind == "node") return problem_.rule != "address-change" && is_relevant_move(event);
     if (event.kind == "restart")
       return !event.node.empty() && (event.node == problem_.node || event.node == host_.value);
     if (reason_.code == ReasonCode::UpstreamLimit && names(symptom_.source)) return true;

@@ -9,11 +9,21 @@ namespace mesh::server {
 namespace {
 
 // Each source has a separate limit, so that flapping checks cannot displace the other events.
-enum class EventSource : std::uint8_t { None, Policy, Registration, Check };
+enum class EventSource : std::uint8_t { None, Policy, Registration, Check, Address };
+
+// The node's old and new address. Empty unless the entry changes it.
+std::optional<std::pair<std::string, std::string>> changed_node_address(const model::HistoryEntry& entry) {
+  if (entry.table_id != model::kTableNodes || !entry.before || !entry.after) return std::nullopt;
+  const auto before = decode<model::Node>(*entry.before);
+  const auto after = decode<model::Node>(*entry.after);
+  if (!before.ok() || !after.ok() || before->address == after->address) return std::nullopt;
+  return std::pair(before->address, after->address);
+}
 
 EventSource event_source(const model::HistoryEntry& entry) {
   if (entry.table_id == model::kTableInstances) return EventSource::Registration;
   if (entry.table_id == model::kTableChecks && entry.before && entry.after) return EventSource::Check;
+  if (changed_node_address(entry)) return EventSource::Address;
   const bool policy = entry.table_id == model::kTableIntentions || entry.table_id == model::kTableCluster;
   return policy || model::is_config_table(entry.table_id) ? EventSource::Policy : EventSource::None;
 }
@@ -105,6 +115,15 @@ bool describe_check_change(const model::HistoryEntry& entry, model::ProblemEvent
   return before->status != after->status;
 }
 
+bool describe_address_change(const model::HistoryEntry& entry, model::ProblemEvent& event) {
+  const auto addresses = changed_node_address(entry);
+  if (!addresses) return false;
+  event.node = event.name;
+  event.summary = fmt::format("Host {} changed its address from {} to {}.", event.name, addresses->first,
+                              addresses->second);
+  return true;
+}
+
 std::optional<model::ProblemEvent> event_of_change(const model::HistoryEntry& entry) {
   auto subject = model::subject_of(entry);
   if (!subject.ok()) return std::nullopt;
@@ -116,6 +135,7 @@ std::optional<model::ProblemEvent> event_of_change(const model::HistoryEntry& en
   if (entry.table_id == model::kTableCluster) describe = describe_cluster_change;
   if (entry.table_id == model::kTableInstances) describe = describe_registration;
   if (entry.table_id == model::kTableChecks) describe = describe_check_change;
+  if (entry.table_id == model::kTableNodes) describe = describe_address_change;
   if (!describe(entry, event)) return std::nullopt;
   return event;
 }
@@ -134,7 +154,8 @@ bool undo_would_succeed(const model::Catalog& catalog, std::span<const model::Hi
 std::vector<model::ProblemEvent> recent_changes(const model::Catalog& catalog, const HistoryTable& history,
                                                 WallTime since) {
   std::vector<model::ProblemEvent> events;
-  for (const EventSource source : {EventSource::Policy, EventSource::Registration, EventSource::Check}) {
+  for (const EventSource source :
+       {EventSource::Policy, EventSource::Registration, EventSource::Check, EventSource::Address}) {
     const std::vector<model::HistoryEntry> entries = newest_history(history, source, since);
     for (const model::HistoryEntry& entry : entries) {
       std::optional<model::ProblemEvent> event = event_of_change(entry);

@@ -113,7 +113,8 @@ void file_stalled_problem(ProblemsByKey& problems, model::Problem stalled, const
   for (const model::InstanceView& view : catalog.instances_of(stalled.service)) {
     for (const std::string& id : {"node " + view.node->name, "zone " + std::string(zone_of(*view.node))}) {
       const auto known = problems.find(id);
-      if (known != problems.end() && is_among(known->second.rule, "agent-down unreachable-host zone"))
+      if (known != problems.end() &&
+          is_among(known->second.rule, "agent-down unreachable-host address-change zone"))
         stalled.id = id;
     }
   }
@@ -167,7 +168,7 @@ model::Problem with_events(model::Problem problem, std::span<const model::Proble
   for (auto event = events.rbegin(); event != events.rend(); ++event) {
     if (event->node != problem.node || !precedes_problem(*event, problem.since)) continue;
     const bool own = event->name == event->node || lists(*event, problem.service);
-    if (!own || !is_among(event->kind, "service restart")) continue;
+    if (!own || !is_among(event->kind, "service restart node")) continue;
     problem.events.push_back(*event);
     if (problem.rule != "check" || event->action != "changed" || event->time > problem.since) continue;
     if (problem.cause.size() < 200) problem.cause += " This began after a change: " + event->summary;

@@ -421,4 +421,29 @@ TEST_CASE("clues: a suspect's name needs the permission to read it") {
     EXPECT_FALSE(names(problem, "secret"));
 }
 
+TEST_CASE("problems: an address change explains network failures, unless they continue") {
+  Mesh mesh;
+  std::vector<std::string> hosts{"c"};
+  SUBCASE("of the destination") {}
+  SUBCASE("of several destinations") { hosts = {"b", "c"}; }
+  for (const std::string& host : hosts)
+    mesh.events.push_back(
+        {mesh.now + seconds(6), "node", host, "changed", {}, host, "Host c changed its address."});
+  const Fault lost = [&hosts](Call& call) {
+    if (call.destination != "mail") return;
+    call.caller_host = "a";
+    if (std::ranges::count(hosts, call.host) != 0) call.reason = "HOST_TIMEOUT";
+  };
+  const model::Problem problem = mesh.incident(lost);
+  EXPECT_EQ(problem.rule, "address-change");
+  EXPECT(names(problem, hosts.size() == 1 ? "c changed its address" : "c changed their addresses"));
+  EXPECT(!advises(problem, "firewall"));
+  EXPECT_EQ(problem.events.size(), hosts.size());
+
+  for (int i = 0; i < 4; ++i) mesh.step(lost);
+  REQUIRE_EQ(mesh.problems.size(), 1U);
+  EXPECT(advises(mesh.problems[0], "firewall"));
+  EXPECT_EQ(mesh.problems[0].events.size(), hosts.size());
+}
+
 }  // namespace mesh::server::problem_finder_test

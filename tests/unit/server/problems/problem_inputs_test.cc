@@ -59,6 +59,24 @@ TEST_CASE("a change of a check's status is an event") {
   EXPECT_EQ(events.back().summary, "Check c on n changed from critical to passing.");
 }
 
+TEST_CASE("a node's new address is an event, and its other changes are not") {
+  Applier applier;
+  model::InitCommand init = first_init();
+  init.level = 2;
+  applier.run(init);
+  model::RegisterCommand body = registration("n");
+  int version = 0;
+  for (const char* address : {"10.0.0.1", "10.0.0.2", "10.0.0.2"}) {
+    body.node.address = address;
+    body.node.meta["version"] = std::to_string(++version);
+    applier.run(body);
+  }
+  const auto events = recent_changes(applier.state().catalog(), applier.state().history(), WallTime());
+  REQUIRE_EQ(std::ranges::count(events, "node", &model::ProblemEvent::kind), 1);
+  EXPECT_EQ(events.back().summary, "Host n changed its address from 10.0.0.1 to 10.0.0.2.");
+  EXPECT_EQ(events.back().node, "n");
+}
+
 TEST_CASE("a new timeout of a check is a change of its instance") {
   Applier applier;
   model::InitCommand init = first_init();
