@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "base/os/fd.h"
@@ -29,21 +30,40 @@ std::optional<net::IpAddress> evaluate_again(const std::string& text, const net:
   return next.ok() && may_replace(lost, *next) ? std::optional(*next) : std::nullopt;
 }
 
+bool is_assigned_text(const std::string& address) {
+  const auto ip = net::IpAddress::parse(address);
+  return ip.ok() && net::is_assigned(*ip);
+}
+
+// A template without a result leaves only a warning, which starts with its key.
+std::map<std::string_view, std::string> second_addresses(const model::Config& config) {
+  std::map<std::string_view, std::string> found;
+  const auto add = [&](std::string_view key, const std::string& address) {
+    const auto is_unresolved = [key](const std::string& warning) { return warning.starts_with(key); };
+    if (!address.empty() || std::ranges::any_of(config.without_effect, is_unresolved)) found[key] = address;
+  };
+  add("advertise_ipv4", config.node_addresses.ipv4);
+  add("advertise_ipv6", config.node_addresses.ipv6);
+  return found;
+}
+
 }  // namespace
 
 AddressWatch::AddressWatch(net::Loop& loop, const model::Config& configured, const model::Config& completed,
-                           OnChange on_change)
+                           ReadConfig read_config, OnChange on_change)
     : current_(net::IpAddress::parse(completed.bind).value()),
       servers_(route_servers(configured)),
       templates_(configured.node_addresses.templates),
       fixed_(!configured.bind.empty()),
+      second_(second_addresses(configured)),
+      read_config_(std::move(read_config)),
       on_change_(std::move(on_change)),
       timer_(loop, [this] { poll(); }) {
   if (const auto ip = net::IpAddress::parse(configured.advertise); ip.ok() && !ip->is_any()) {
     (net::is_assigned(*ip) ? advertised_ : awaited_) = *ip;
   }
   // A new bind address is no use while other hosts are still sent to the old one.
-  if (follows_route() || templates_ != model::Config::AddressTemplates())
+  if (follows_route() || templates_ != model::Config::AddressTemplates() || !second_.empty())
     timer_.start_after(kAddressPollInterval);
 }
 
@@ -59,11 +79,43 @@ void AddressWatch::poll() {
   const auto previous = std::exchange(candidate_, std::nullopt);
   // At the descriptor limit, every address appears to be assigned.
   if (!UniqueFd(::open("/", O_PATH | O_CLOEXEC))) return;
-  candidate_ = template_replacement();
-  if (!candidate_ && follows_route()) candidate_ = replacement();
+  candidate_ = find_change();
   if (!candidate_ || candidate_ != previous) return;
   timer_.start_after(kAddressRetryInterval);
   on_change_(*candidate_);
+}
+
+std::optional<AddressChange> AddressWatch::find_change() {
+  auto next = template_replacement();
+  if (!next && follows_route()) next = replacement();
+  if (next) return AddressChange{current_.to_string(), next->to_string()};
+  return second_.empty() || lost_address() ? std::nullopt : second_address_change();
+}
+
+// A literal address may be behind NAT, so only the configuration can tell whether a missing one is outdated.
+std::optional<AddressChange> AddressWatch::second_address_change() {
+  if (std::ranges::all_of(second_, [](const auto& entry) { return is_assigned_text(entry.second); })) {
+    settled_.clear();
+    return std::nullopt;
+  }
+  const auto assigned = net::assigned_addresses();
+  if (!assigned.ok()) return std::nullopt;
+  std::vector<net::IpAddress> addresses;
+  for (const net::AssignedAddress& one : *assigned)
+    if (!one.ip.is_link_local()) addresses.push_back(one.ip);  // those come and go with each container
+  if (addresses == settled_) return std::nullopt;
+  const auto config = read_config_();
+  if (!config.ok()) {
+    timer_.start_after(kAddressRetryInterval);
+    return std::nullopt;
+  }
+  for (const auto& [key, next] : second_addresses(*config)) {
+    const auto used = second_.find(key);
+    if (used == second_.end() || used->second == next || is_assigned_text(used->second)) continue;
+    if (next.empty() || is_assigned_text(next)) return AddressChange{used->second, next};
+  }
+  settled_ = std::move(addresses);
+  return std::nullopt;
 }
 
 // A restart helps only if every lost address has a replacement.

@@ -49,7 +49,8 @@ Status NodeProcess::prepare() {
   if (process_.notifier().has_manager() && !binds_advertised_address(config_)) wait_for_address(config_.bind);
   const model::Config configured = config_;
   MESH_TRY_STATUS(complete(config_));
-  address_.emplace(process_.loop(), configured, config_, [this](const net::IpAddress& next) { follow_address(next); });
+  address_.emplace(process_.loop(), configured, config_, [this] { return read_config_(); },
+                   [this](const AddressChange& change) { follow_address(change); });
   set_tls(config_);
   net::set_silence_timeout(config_.silence_timeout);
   MESH_TRY_STATUS(set_forward_proxy(config_));
@@ -171,22 +172,22 @@ void NodeProcess::give(Parcel parcel) {
 
 // Gossip, Raft, the proxy and the catalog all take the address at startup, so the daemon restarts in place. That
 // also repeats the clone check, for a copy of a running VM. Listeners and local connections are carried over.
-void NodeProcess::follow_address(const net::IpAddress& next) {
+void NodeProcess::follow_address(const AddressChange& change) {
   if (ending_) return;
   if (const auto config = read_config_(); !config.ok()) {
-    LOG_ERROR("cannot move to the new address until the configuration is valid", {"to", next.to_string()}, {"error", config.error()});
+    LOG_ERROR("cannot move to the new address until the configuration is valid", {"to", change.to}, {"error", config.error()});
     return;
   }
-  LOG_WARN("this host's address changed; restarting in place", {"from", config_.bind}, {"to", next.to_string()});
+  LOG_WARN("this host's address changed; restarting in place", {"from", change.from}, {"to", change.to});
   ending_ = true;
   replacement_.cancel();
   for (const int stop_signal : {SIGTERM, SIGINT}) (void)std::signal(stop_signal, SIG_DFL);  // a stop request must not get lost
   crash_.stop();
   net::leave_bound_sockets();
-  fill_parcel(net::bound_sockets(), [this](Parcel parcel) {
-    const auto stale = [this](const UniqueFd& socket) {
+  fill_parcel(net::bound_sockets(), [this, lost = change.from](Parcel parcel) {
+    const auto stale = [&lost](const UniqueFd& socket) {
       const net::Endpoint local = socket ? net::local_endpoint(socket.get()) : net::Endpoint();
-      return !local.is_unix() && local.address().ip.to_string() == config_.bind;
+      return !local.is_unix() && local.address().ip.to_string() == lost;
     };
     std::erase_if(parcel.sockets, stale);
     std::erase_if(parcel.connections, [&](const proxy::HandedConnection& each) { return stale(each.source) || stale(each.destination); });

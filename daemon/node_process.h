@@ -82,7 +82,7 @@ class NodeProcess {
   // Takes the connections and UDP flows from the proxy.
   void fill_parcel(std::vector<UniqueFd> sockets, UniqueFunction<void(Parcel)> done);
   void give(Parcel parcel);
-  void follow_address(const net::IpAddress& next);
+  void follow_address(const AddressChange& change);
 
   std::unique_ptr<RequestLog> request_log_;  // first: it outlives the threads that log
   ConfigReader read_config_;

@@ -207,7 +207,7 @@ class Checker {
 
   void address(std::string_view key, const std::optional<std::string>& value) {
     if (std::string why = value ? address_setting_error(key, *value) : ""; !why.empty())
-      find(node_of(source_.root, key), std::move(why), "write it as 10.0.0.1 or fd00::1");
+      find(node_of(source_.root, key), why, address_setting_hint(key, why));
   }
 
   void api_access(const ConfigFile& file) {

@@ -57,6 +57,14 @@ std::string address_setting_error(std::string_view key, std::string_view value) 
   return fmt::format("{}: \"{}\" has {} addresses; the limit is {}", key, value, words.size(), limit);
 }
 
+std::string address_setting_hint(std::string_view key, std::string_view why) {
+  if (why.ends_with("is not an IPv4 address")) return "use advertise_ipv6 for this address";
+  if (why.ends_with("is not an IPv6 address")) return "use advertise_ipv4 for this address";
+  if (!why.ends_with("is not an IP address")) return {};
+  if (key == "advertise_ipv4") return "write it as 10.0.0.1";
+  return key == "advertise_ipv6" ? "write it as fd00::1" : "write it as 10.0.0.1 or fd00::1";
+}
+
 Status resolve_addresses(ConfigFile& file, ListInterfaces list_interfaces) {
   const std::pair<std::string_view, std::optional<std::string>*> listeners[] = {
       {"bind", &file.bind},
@@ -101,7 +109,7 @@ std::vector<std::string> resolve_dual_stack(ConfigFile& file, ListInterfaces lis
     if (addresses.ok()) setting = fmt::format("{}", fmt::join(*addresses, " "));
     const std::string why = addresses.ok() ? address_setting_error(key, *setting) : addresses.error().message;
     if (why.empty()) continue;
-    warnings.push_back(why + "; the setting has no effect until the next restart");
+    warnings.push_back(why + "; the setting has no effect for now");
     setting.reset();
   }
   return warnings;

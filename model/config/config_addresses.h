@@ -17,6 +17,8 @@ void join_address_lists(YamlNode& root);
 // Why `value` is invalid for bind, advertise, client or addresses.*; empty if it is valid. Templates are only
 // parsed.
 [[nodiscard]] std::string address_setting_error(std::string_view key, std::string_view value);
+// The remedy for such an error, or empty.
+[[nodiscard]] std::string address_setting_hint(std::string_view key, std::string_view why);
 
 // Evaluates the templates. Errors: Unavailable if one selects nothing, as it may early in a boot; Invalid.
 [[nodiscard]] Status resolve_addresses(ConfigFile& file, ListInterfaces list_interfaces);

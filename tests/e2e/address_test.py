@@ -107,6 +107,30 @@ class AddressChanges:
             self.fixed.configure(key, None)
         return "in bind and in advertise"
 
+    def second_address_is_followed(self):
+        def change(verb, address):
+            self.fixed.host.run(["ip", "addr", verb, f"{address}/64", "dev", "eth0", "nodad"])
+
+        def advertised(address):
+            def tags():
+                return self.server.http.json(f"/v1/catalog/node/{self.fixed.name}")["Node"]["TaggedAddresses"]
+            wait_until(f"lan_ipv6 is {address}", lambda: tags().get("lan_ipv6") == address, 40, 0.1)
+            self.fixed.wait()
+
+        change("add", "fd77::1")
+        self.fixed.kill()
+        self.fixed.configure("advertise_ipv6",
+                             '{{ GetAllInterfaces | include "network" "fd77::/64" | attr "address" }}')
+        self.fixed.start("agent")
+        advertised("fd77::1")
+        change("del", "fd77::1")
+        advertised(None)
+        change("add", "fd77::2")
+        advertised("fd77::2")
+        expect(not self.fixed.problems("configuration"), self.fixed.problems("configuration"))
+        self.fixed.configure("advertise_ipv6", None)
+        return "a lost IPv6 address is withdrawn, and its replacement is advertised"
+
     def advertised_address_is_bound(self):
         def reached_at(address):
             wait_until(address, lambda: self.server.sees(self.agent.name, address), 40, 0.1)
@@ -152,7 +176,7 @@ class AddressChanges:
 
     def steps(self):
         return [self.create_mesh, self.agent_follows, self.only_server_follows, self.fixed_bind_is_reported,
-                self.templates_are_followed,
+                self.templates_are_followed, self.second_address_is_followed,
                 self.advertised_address_is_bound, self.leader_of_three_follows]
 
 

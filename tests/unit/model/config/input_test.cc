@@ -108,6 +108,9 @@ TEST_CASE("a second address must have its IP version, and its template cannot st
   EXPECT_EQ(valid(R"(advertise_addr_ipv4 = "{{ GetPrivateIP }}")").node_addresses.ipv4, "10.0.0.5");
   expect_error("advertise_ipv6: 10.0.0.5", "not an IPv6 address");
   expect_error("advertise_ipv4: fd00::5", "not an IPv4 address");
+  expect_error("advertise_ipv6: 10.0.0.5", "use advertise_ipv4");
+  expect_error("advertise_ipv6: host", "write it as fd00::1");
+  EXPECT(error_text(parse("advertise_ipv6: '{{ Nothing }}'")).find("write it as") == std::string::npos);
   for (const std::string value : {"10.0.0.5", "{{ GetPrivateIP }}", "{{ GetInterfaceIP `eth9` }}"}) {
     const Config config = valid("advertise_addr_ipv6 = \"" + value + "\"");
     EXPECT(config.node_addresses.ipv6.empty());
