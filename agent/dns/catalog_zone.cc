@@ -199,7 +199,7 @@ void CatalogZone::names_of(std::string_view address, std::vector<std::string>& o
   const bool large = catalog_.node_count() + catalog_.instance_count() > kScannedRowsMax;
   if (large && sources_.addresses != nullptr && !catalog_.is_partial()) return add_indexed_names(address, out);
   const auto add_from = [&](const Names& names) {
-    const auto [first, last] = names.equal_range(address);
+    const auto [first, last] = names.equal_range(std::string(address));
     for (auto each = first; each != last; ++each) out.push_back(each->second);
   };
   const model::Catalog& rows = rows_for({&catalog_, nullptr}, {std::string(address), {}, {}});
@@ -236,8 +236,11 @@ CatalogZone::Names CatalogZone::reverse_names(const model::Catalog& rows) const 
   for (const model::Node* node : rows.nodes()) {
     if (!may_read(model::AclResource::Node, node->name)) continue;
     names.emplace(node->address, node->name + ".node." + node->datacenter);
+    if (std::string other = reverse_other_address(*node); !other.empty()) names.emplace(std::move(other), node->name + ".node." + node->datacenter);
     for (const model::ServiceInstance* instance : rows.instances_on(node->id.text())) {
-      if (!instance->address.empty() && may_read(model::AclResource::Service, instance->name)) names.emplace(instance->address, instance->name + ".service");
+      if (instance->address.empty() || !may_read(model::AclResource::Service, instance->name)) continue;
+      names.emplace(instance->address, instance->name + ".service");
+      if (std::string other = reverse_other_address(*instance); !other.empty()) names.emplace(std::move(other), instance->name + ".service");
     }
   }
   return names;

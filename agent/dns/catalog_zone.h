@@ -66,7 +66,7 @@ class CatalogZone final : public Zone {
                                                                   std::string_view service) const override;
 
  private:
-  using Names = std::unordered_multimap<std::string_view, std::string>;
+  using Names = std::unordered_multimap<std::string, std::string>;
   std::optional<Duration> find_instances(const Asked& asked, std::vector<Instance>& out) const;
   [[nodiscard]] std::vector<model::InstanceView> listed_instances(const model::Site& site, const Asked& asked) const;
   void add_queried_instances(const model::PreparedQuery& query, const Asked& asked, model::Grace grace, std::vector<Instance>& out) const;

@@ -17,6 +17,11 @@ std::string_view if_other_version(std::string_view main, std::string_view tagged
   return usable ? tagged : std::string_view();
 }
 
+std::string canonical_address(std::string_view text) {
+  const auto ip = net::IpAddress::parse(text);
+  return ip.ok() ? ip->to_string() : std::string();
+}
+
 }  // namespace
 
 std::string_view other_address_of(const model::Node& node) {
@@ -30,6 +35,16 @@ std::string_view other_address_of(const model::ServiceInstance& instance, const 
   const auto tag = instance.tagged_addresses.find(other_version_tag(main));
   if (tag != instance.tagged_addresses.end()) return if_other_version(main, tag->second.address);
   return instance.address.empty() ? other_address_of(node) : std::string_view();
+}
+
+std::string reverse_other_address(const model::Node& node) {
+  return canonical_address(other_address_of(node));
+}
+
+std::string reverse_other_address(const model::ServiceInstance& instance) {
+  const auto tag = instance.tagged_addresses.find(other_version_tag(instance.address));
+  if (tag == instance.tagged_addresses.end()) return {};
+  return canonical_address(if_other_version(instance.address, tag->second.address));
 }
 
 }  // namespace mesh::dns

@@ -2,6 +2,7 @@
 // `lan_ipv4` and `lan_ipv6`. Results point into the row, and are empty if there is none. Pure; any thread.
 #pragma once
 
+#include <string>
 #include <string_view>
 
 #include "model/service/node.h"
@@ -13,5 +14,10 @@ namespace mesh::dns {
 // Only an instance without an address inherits that of its node.
 [[nodiscard]] std::string_view other_address_of(const model::ServiceInstance& instance,
                                                 const model::Node& node);
+
+// The second address under which a reverse lookup finds the row, in canonical form.
+[[nodiscard]] std::string reverse_other_address(const model::Node& node);
+// As for the main address, only an instance with its own address has one.
+[[nodiscard]] std::string reverse_other_address(const model::ServiceInstance& instance);
 
 }  // namespace mesh::dns

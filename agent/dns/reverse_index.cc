@@ -1,16 +1,24 @@
 #include "agent/dns/reverse_index.h"
 
+#include <array>
+
+#include "agent/dns/dual_stack.h"
+
 namespace mesh::dns {
 namespace {
 
-std::string address_of_row(const model::Catalog& catalog, model::TableId table, ByteView key) {
+// The main and the second address. Either may be empty.
+std::array<std::string, 2> addresses_of_row(const model::Catalog& catalog, model::TableId table,
+                                            ByteView key) {
   if (table == model::kTableNodes) {
     const model::Node* node = catalog.node(key);
-    return node == nullptr ? std::string() : node->address;
+    if (node == nullptr) return {};
+    return {node->address, reverse_other_address(*node)};
   }
   const std::string_view node = model::node_of_key(key);
   const model::ServiceInstance* instance = catalog.instance(node, key.substr(node.size() + 1));
-  return instance == nullptr ? std::string() : instance->address;
+  if (instance == nullptr) return {};
+  return {instance->address, reverse_other_address(*instance)};
 }
 
 }  // namespace
@@ -18,9 +26,9 @@ std::string address_of_row(const model::Catalog& catalog, model::TableId table, 
 void ReverseIndex::update(Entries& entries, const model::Catalog& before, const model::Catalog& after) {
   for (const model::TableId table : {model::kTableNodes, model::kTableInstances}) {
     for (const Bytes& key : after.keys_changed_since(before, table)) {
-      entries.erase({address_of_row(before, table, key), key});
-      std::string address = address_of_row(after, table, key);
-      if (!address.empty()) entries.emplace(std::move(address), key);
+      for (const std::string& address : addresses_of_row(before, table, key)) entries.erase({address, key});
+      for (std::string& address : addresses_of_row(after, table, key))
+        if (!address.empty()) entries.emplace(std::move(address), key);
     }
   }
 }

@@ -2,6 +2,7 @@
 
 #include "model/catalog/discovery.h"
 #include "model/names.h"
+#include "net/address.h"
 
 namespace mesh::server {
 namespace {
@@ -51,10 +52,20 @@ void LookupIndex::index_row(const model::Catalog& catalog, const Bytes& key, boo
     if (!add) index.erase({term, key});
     if (add && !term.empty()) index.emplace(term, key);
   };
-  if (const model::Node* node = catalog.node(key)) change(by_address_, node->address);
+  // The agent decides which of these tags are a second address.
+  const auto change_tagged = [&](std::string_view tag, const std::string& address) {
+    if (tag != "lan_ipv4" && tag != "lan_ipv6") return;
+    if (const auto ip = net::IpAddress::parse(address); ip.ok()) change(by_address_, ip->to_string());
+  };
+  if (const model::Node* node = catalog.node(key)) {
+    change(by_address_, node->address);
+    for (const auto& [tag, address] : node->tagged_addresses) change_tagged(tag, address);
+  }
   const model::ServiceInstance* instance = instance_with_key(catalog, key);
   if (instance == nullptr) return;
   change(by_address_, instance->address);
+  if (!instance->address.empty())
+    for (const auto& [tag, at] : instance->tagged_addresses) change_tagged(tag, at.address);
   if (instance->kind == model::ServiceKind::ConnectProxy)
     change(by_destination_, model::fold_name(instance->proxy->service));
   else if (instance->connect->native)

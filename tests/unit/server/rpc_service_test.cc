@@ -169,6 +169,18 @@ TEST_CASE("a server that is behind the agent does not serve its lookup") {
   EXPECT(failed_with(f.rig.call<model::ChangeSet>(model::kLookupPath, request), Code::Unavailable));
 }
 
+TEST_CASE("a lookup finds a node by its second address") {
+  Fixture f;
+  model::RegisterCommand body;
+  body.node.name = "dual";
+  body.node.address = "10.0.0.7";
+  body.node.tagged_addresses = {{"lan_ipv6", "fd00:0::7"}};
+  model::LookupRequest request;
+  request.address = "fd00::7";
+  request.index = f.rig.apply(body).value().index;
+  EXPECT_EQ(f.rig.call<model::ChangeSet>(model::kLookupPath, request).value().rows.size(), 1U);
+}
+
 TEST_CASE("a forwarded read waits for catalog changes, but not for KV writes") {
   struct Ignored final : net::RpcStreamObserver {
     void on_message(ByteView /*chunk*/) override {}

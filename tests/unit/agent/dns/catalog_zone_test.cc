@@ -164,6 +164,29 @@ TEST_CASE("reverse names of nodes, instances and mesh addresses are found") {
             "NOERROR aa | 5.0.128.127.in-addr.arpa. 0 PTR web.mesh. | - | -");
 }
 
+TEST_CASE("second addresses have reverse names, in any spelling") {
+  model::Catalog catalog = small_catalog(model::CheckStatus::Passing);
+  model::Node node = *catalog.node(kNode);
+  node.tagged_addresses = {{"lan_ipv4", "10.0.0.9"}, {"lan_ipv6", "FD00:0::1"}};
+  put(catalog, model::kTableNodes, Bytes(kNode.text()), node);
+  model::ServiceInstance web = *catalog.instance(kNode, "web-1");
+  web.tagged_addresses = {{"lan_ipv6", {"fd00::2", 8080}}};
+  put(catalog, model::kTableInstances, model::key_on_node(kNode.text(), "web-1"), web);
+  const std::string network = ".0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.0.d.f.ip6.arpa";
+  EXPECT(ask(catalog, "1" + network, "PTR").ends_with("PTR host-a.node.dc1.mesh. | - | -"));
+  EXPECT(ask(catalog, "2" + network, "PTR").ends_with("PTR web.service.mesh. | - | -"));
+  EXPECT(ask(catalog, "9.0.0.10.in-addr.arpa", "PTR").find("host-a") == std::string::npos);
+
+  net::Loop loop("dns");
+  bool ready = false;
+  ReverseIndex index(loop, [&] { ready = true; });
+  index.set_catalog(catalog);
+  EXPECT(!index.find("fd00::1"));
+  REQUIRE(loop.run_until([&] { return ready; }, seconds(20)));
+  EXPECT(index.find("fd00::1") == std::vector<Bytes>{Bytes(kNode.text())});
+  EXPECT_EQ(index.find("fd00::2").value().size(), 1U);
+}
+
 TEST_CASE("a warning changes the weight, a critical check hides the instance but not the mesh address") {
   const model::Catalog warning = small_catalog(model::CheckStatus::Warning);
   EXPECT(ask(warning, "web.service.mesh", "SRV").find("SRV 1 2 8080") != std::string::npos);
