@@ -69,11 +69,13 @@ Findings udp_sender_findings(const UdpSenderFact& host) {
         "remove the interface from the application's settings (SO_BINDTODEVICE, IP_UNICAST_IF or "
         "IP_PKTINFO); or let it dial the service's real address, and run 'meshctl capture off' for it"));
   if (host.refused != 0 && !host.failure.empty()) {
-    out.push_back(fault(
-        std::move(place),
-        fmt::format("UDP to mesh addresses is refused (datagrams: {}): {}", host.refused, host.failure),
-        "send to the service's real address, or use TCP; or give meshd-steer BPF and cgroup v2, and run "
-        "'systemctl restart meshd-steer'"));
+    out.push_back(
+        fault(std::move(place),
+              fmt::format("UDP to mesh addresses is refused (datagrams: {}): {}", host.refused, host.failure),
+              host.failure.ends_with("without --cgroup-dir")
+                  ? "add '--cgroup-dir /sys/fs/cgroup' to the command line of meshd-steer, and restart it"
+                  : "send to the service's real address, or use TCP; or give meshd-steer BPF and cgroup v2, "
+                    "and run 'systemctl restart meshd-steer'"));
     return out;
   }
   if (host.refused != 0)  // a host that carries UDP reports only those of other namespaces

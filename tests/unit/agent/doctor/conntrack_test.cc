@@ -5,6 +5,12 @@
 
 namespace mesh::agent::doctor::conntrack_test {
 
+TEST_CASE("doctor names the flag that meshd-steer lacks for UDP") {
+  const Findings found = udp_sender_findings(
+      {.refused = 1, .failure = "meshd-steer runs with --bpf-dir, but without --cgroup-dir"});
+  EXPECT(found.at(0).fix.starts_with("add '--cgroup-dir "));
+}
+
 TEST_CASE("doctor warns of a nearly full connection tracking table, and says if it cannot tell") {
   const auto folder = TempDir::make();
   REQUIRE(folder.ok());
