@@ -34,8 +34,9 @@
 namespace mesh::daemon {
 namespace {
 
-// The part of a drain that is reserved for outbound calls: half before the listeners close, and half after.
+// The part of a drain that is reserved for outbound calls. It must equal proxy::kYoungDrainMax.
 constexpr Duration kLastCallsTime = seconds(2);
+constexpr Duration kLastCallsGrace = seconds(1);  // past the deadline, for calls that began just before it
 constexpr Duration kLastSpansTimeMax = milliseconds(1500);
 
 // Supplies the DNS domains of mesh names. A reload changes only the alternative ones.
@@ -222,7 +223,7 @@ void AgentServices::drain(MonoTime deadline, UniqueFunction<void()> on_drained) 
   auto flush_counts = [this, next = std::move(flush_traces)]() mutable { flush_traffic(std::move(next)); };
   auto close_listeners = [this, deadline, next = std::move(flush_counts)]() mutable {
     steering_->withdraw_listeners();
-    data_plane_->proxy->drain(deadline, loop_.ref(), std::move(next));
+    data_plane_->proxy->drain(deadline + kLastCallsGrace, loop_.ref(), std::move(next));
   };
   data_plane_->proxy->stop_serving(deadline - kLastCallsTime, loop_.ref(), std::move(close_listeners));
 }
