@@ -94,14 +94,14 @@ void ConnectionTable::drain(Scope scope, MonoTime deadline, UniqueFunction<void(
   MonoTime wait_until = close_by_ = deadline;
   switch (scope) {
     case Scope::FromElsewhere:
-      mark_old();
       break;
     case Scope::Old:
-      close_by_ += kLastDrainMax;
+      mark_old();
+      close_by_ += kYoungDrainMax;
       break;
     case Scope::Young:
       mark_old();
-      close_by_ += kLastDrainMax;
+      close_by_ += kYoungDrainMax;
       wait_until = std::min<MonoTime>(close_by_, now + kYoungDrainMax);
       break;
     case Scope::All:
@@ -129,7 +129,10 @@ void ConnectionTable::hold(MonoTime deadline) {
 
 MonoTime ConnectionTable::udp_reply_deadline() const {
   const MonoTime now = worker_.loop().now();
-  const MonoTime latest = held_until_.value_or(drain_timer_.deadline()) - kUdpClosingTimeMax;
+  const MonoTime end = held_until_.value_or(scope_ == Scope::Old ? close_by_ : drain_timer_.deadline());
+  // The last steps of a stop are too short for both waits in full, so each gets half.
+  const Duration closing = held_until_ ? kUdpClosingTimeMax : std::min(kUdpClosingTimeMax, (end - now) / 2);
+  const MonoTime latest = end - closing;
   return std::clamp<MonoTime>(latest, now, now + worker_.limits().udp_reply_wait);
 }
 

@@ -60,8 +60,8 @@ class ConnectionTable {
   // that keeps a connection takes on work for which it needs new ones. So Old and Young reset nothing.
   enum class Scope : std::uint8_t {
     FromElsewhere,  // resets those that remain at the deadline
-    Old,            // waits until the deadline for those that were open when the first step began
-    Young,          // waits for those that are open now, until at most kLastDrainMax past the deadline
+    Old,            // waits until the deadline for those that are open now
+    Young,          // waits for those that are open now, until at most kYoungDrainMax past the deadline
     All,            // resets those that have had their time, and the others after kLastDrainMax
   };
   // Asks the connections to close. Without the earlier steps, All gives them until the deadline.
@@ -97,7 +97,7 @@ class ConnectionTable {
   std::unordered_map<Connection*, Entry> connections_;
   std::uint64_t added_ = 0;
   std::size_t from_elsewhere_ = 0;            // of connections_
-  std::optional<std::uint64_t> first_young_;  // a number; set once a stop has begun
+  std::optional<std::uint64_t> first_young_;  // a number; set from the step Old on
   std::size_t old_ = 0;                       // of connections_, those before first_young_
   Scope scope_ = Scope::All;
   MonoTime close_by_ = kNever;  // what the connections are told; drain_timer_ may end the step sooner

@@ -1,4 +1,6 @@
 // An agent that stops accepts its applications' connections for as long as it carries their old ones.
+#include "agent/proxy/listeners/connection_table.h"
+#include "net/loop/timer.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 
 namespace mesh::proxy::stop_test {
@@ -53,6 +55,33 @@ TEST_CASE("stop: new connections work while an old one is open, and do not prolo
   EXPECT(two.is_reset(*last));
   EXPECT_EQ(two.a.closed("outbound", "DRAINING"), 2);
   EXPECT(two.a.conserved());
+}
+
+TEST_CASE("stop: a connection that opens while an inbound one finishes gets the rest of the drain") {
+  TwoHosts two;
+  Host& host = two.b;
+  host.route_to("db");
+  host.endpoints_of("db", {host.endpoint("db-1")});
+  host.next.processes = std::make_shared<const ProcessRules>(std::vector<ProcessRule>{{"web", 1000}});
+  host.ids.services["web"] = two.authority.service("web", host.node_id);
+  host.proof.facts = CallerFacts{.uid = 1000};
+  host.publish();
+  const auto inbound = open_call(two);
+  Stop stop(host, hours(1));
+  CallingProgram query(two.loop, host.mesh_address());
+  REQUIRE(two.until([&] { return two.program.calls.size() == 2; }));
+  close_call(two, *inbound, 0);
+
+  bool waited = false;
+  net::Timer timer(two.loop, [&] { waited = true; });
+  timer.start_after(kYoungDrainMax + milliseconds(300));
+  REQUIRE(two.until([&] { return waited; }));
+  EXPECT_FALSE(stop.may_close);
+  query.stream->shutdown_write();
+  two.program.calls[1]->stream->shutdown_write();
+  stop.close_listeners();
+  REQUIRE(two.until([&] { return stop.drained; }));
+  EXPECT_EQ(host.closed("outbound", "DRAINING"), 0);
 }
 
 TEST_CASE("stop: past the deadline, an old connection is reset only when it cannot be reopened") {

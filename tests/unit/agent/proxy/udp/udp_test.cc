@@ -377,6 +377,18 @@ TEST_CASE("udp: a source agent that stops carries datagrams until it closes its 
   EXPECT_EQ(hosts.dropped(), 0);
 }
 
+TEST_CASE("udp: a drain that is shorter than a tunnel's closing time still waits for replies") {
+  UdpHosts hosts({.udp_reply_wait = hours(1)});
+  hosts.on_b.echoes = true;
+  hosts.senders.send(1, "query");
+  REQUIRE(hosts.until([&] { return hosts.senders.replies[1].size() == 1; }));
+  const MonoTime began = hosts.loop.now();
+  bool drained = false;
+  hosts.a.proxy->drain(began + seconds(1), hosts.loop.ref(), [&] { drained = true; });
+  REQUIRE(hosts.until([&] { return drained; }));
+  EXPECT_GE(hosts.loop.now() - began, milliseconds(500));
+}
+
 // The proxy that replaces another. Its snapshot follows with publish().
 struct Successor {
   Successor(UdpHosts& hosts, Host& before)
