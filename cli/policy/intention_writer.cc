@@ -20,12 +20,6 @@ Error entry_conflict(const std::string& destination) {
                model::kServiceIntentions, destination);
 }
 
-// An empty batch changes nothing, and older agents and servers reject it.
-bool accepts_batches(Client& client, const std::string& destination) {
-  const auto request = model::request_for({.destination = destination}, url_escape(destination));
-  return request.ok() && client.call(net::HttpMethod::Put, request->path, request->body).ok();
-}
-
 model::Intention deleted_pair(const model::IntentionDeleteCommand& deletion) {
   return {.source = deletion.source, .destination = deletion.destination};
 }
@@ -81,10 +75,24 @@ Status IntentionWriter::write_batch(const model::IntentionBatchCommand& batch) {
   return {};
 }
 
+// An empty batch changes nothing, and older agents and servers reject it.
+Result<bool> IntentionWriter::accepts_batches(const std::string& destination) {
+  if (accepts_batches_) return *accepts_batches_;
+  MESH_TRY(request, model::request_for({.destination = destination}, url_escape(destination)));
+  const auto response = client_.call(net::HttpMethod::Put, request.path, request.body);
+  if (!response.ok() && client_.last_status() != 404 && response.error().cause != ErrorCause::NoAtomicWrite)
+    return response.error().reworded("while writing the intentions of {}: {}", destination,
+                                     response.error().message);
+  accepts_batches_ = response.ok();
+  return response.ok();
+}
+
 // Only the first part can be conditional on the entry's index, so the result is read back.
 Status IntentionWriter::write_in_parts(const model::IntentionBatchCommand& batch) {
   const std::size_t count = batch.writes.size() + batch.deletions.size();
-  if (count <= 1 || !accepts_batches(client_, batch.destination)) return write_singly(batch);
+  if (count <= 1) return write_singly(batch);
+  MESH_TRY(accepted, accepts_batches(batch.destination));
+  if (!accepted) return write_singly(batch);
   model::IntentionBatchCommand first{.destination = batch.destination, .cas = batch.cas};
   model::IntentionBatchCommand second{.destination = batch.destination};
   std::size_t taken = 0;

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <span>
 #include <string>
@@ -35,6 +36,7 @@ class IntentionWriter {
 
  private:
   Status write_batch(const model::IntentionBatchCommand& batch);
+  Result<bool> accepts_batches(const std::string& destination);
   Status write_in_parts(const model::IntentionBatchCommand& batch);
   Status write_singly(const model::IntentionBatchCommand& batch);
   Status confirm_entry(const model::IntentionBatchCommand& batch);
@@ -42,6 +44,7 @@ class IntentionWriter {
   Client& client_;
   std::span<const model::Intention> stored_;
   EntryIndexes indexes_;
+  std::optional<bool> accepts_batches_;  // empty until the agent was asked
   std::set<std::string, model::NameLess> done_;
 };
 
