@@ -113,7 +113,6 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   void check_silence(MonoTime now);
   [[nodiscard]] Error silence_error(MonoTime now) const;
   void report_silence();
-  void check_delivery();
   void send_heartbeat();
   void check_parking(MonoTime now);
   void unpark();

@@ -28,8 +28,11 @@ class IdleState {
     since_ = now;
     delivered_ = false;
   }
-  // The next hop has acknowledged all output of the closed streams.
-  void on_delivered() { delivered_ = true; }
+  // A peer that still awaited a response would have sent something by now, or given up. TCP's acknowledgment
+  // proves nothing, because it may come from a gateway. Call this before unpark().
+  void on_drain(const Http2Options& options, MonoTime last_received, MonoTime now) {
+    if (parked_ && now >= std::max(since_, last_received) + options.silence_timeout) delivered_ = true;
+  }
   [[nodiscard]] bool is_delivered() const { return delivered_; }
   [[nodiscard]] MonoTime since() const { return since_; }
   // When to shut down if no stream opens.

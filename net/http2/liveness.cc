@@ -3,7 +3,6 @@
 
 #include "net/http2/core.h"
 #include "net/loop/loop.h"
-#include "net/socket/tcp_limits.h"
 
 namespace mesh::net {
 namespace {
@@ -36,7 +35,6 @@ void Http2Core::check_silence(MonoTime now) {
     case Keepalive::Action::None:
       return;
     case Keepalive::Action::SendPing:
-      check_delivery();
       nghttp2_submit_ping(nghttp2, NGHTTP2_FLAG_NONE, nullptr);
       return schedule_flush();
     case Keepalive::Action::ReportSilence:
@@ -58,13 +56,6 @@ void Http2Core::report_silence() {
   for (const Http2StatePtr& state : open)
     if (!over && state->observer != nullptr && !std::exchange(state->knows_silence, true))
       state->observer->on_silence();
-}
-
-// Runs before a ping or GOAWAY is written. On a dead path, these would look like an undelivered response.
-void Http2Core::check_delivery() {
-  if (!options.paced || !states.empty() || idle.is_delivered()) return;
-  if (batch.bytes() == 0 && stream->queued_bytes() == 0 && is_delivered(stream->descriptor()))
-    idle.on_delivered();
 }
 
 void Http2Core::send_heartbeat() {

@@ -159,9 +159,9 @@ void Http2Core::close_later(Error why) {
 
 void Http2Core::shut_down(MonoTime deadline) {
   if (over) return;
+  idle.on_drain(options, keepalive.last_received(), loop.now());
   unpark();
   if (drain.start(deadline)) {
-    check_delivery();
     if (role == Http2Session::Role::Server) {
       // What the client has sent before it hears of this is still served: its requests are counted a round trip later.
       // That may take long, behind what a slow client has not read yet.
@@ -391,7 +391,6 @@ bool Http2Core::afford_frame() {
 void Http2Core::on_timer() {
   const auto keep = shared_from_this();
   const MonoTime now = loop.now();
-  if (drain.has_lingered(now)) check_delivery();
   if (drain.has_lingered(now) && !drain.is_overdue(now) && still_delivers(now)) drain.linger(now);
   if (drain.has_lingered(now)) return finish(end_of_drain());
   if (now >= settings_deadline()) return finish(error(Code::Timeout, "timed out waiting for HTTP/2 settings from {}", stream->remote().to_string()));
@@ -411,7 +410,7 @@ void Http2Core::on_timer() {
 // What the kernel has not sent yet is lost, too, when the peer's next frame meets a closed socket.
 bool Http2Core::still_delivers(MonoTime now) const {
   // The bytes may be waiting in a relay, so only the peer can tell.
-  // A process that stops does not wait out a gap in the network for a connection with nothing left to send.
+  // A process that stops does not wait out a gap in the network if no response can be on its way.
   const Duration gap = drain.has_deadline() && idle.is_delivered() ? Duration::zero() : options.silence_timeout;
   if (options.paced) return now < keepalive.last_received() + std::max(gap, options.keepalive_interval + options.keepalive_time_max);
   int unsent = 0;

@@ -1,6 +1,7 @@
 #include <linux/filter.h>
 #include <sys/socket.h>
 
+#include "net/http2/idle_state.h"
 #include "net/loop/timer.h"
 #include "net/socket/tcp_limits.h"
 #include "tests/unit/net/http2/http2_fixture.h"
@@ -115,9 +116,10 @@ TEST_CASE("http2: a ping that no stream can check is acknowledged immediately") 
 
 // An agent's connection with one request, from a client whose path can be cut.
 struct CutClient {
-  explicit CutClient(Loop& on_loop) : loop(on_loop), streams(loop), socket(streams.b->descriptor()) {
+  CutClient(Loop& on_loop, Duration silence_timeout)
+      : loop(on_loop), streams(loop), socket(streams.b->descriptor()) {
     const Http2Options options{
-        .paced = true, .keepalive_time_max = milliseconds(10), .silence_timeout = hours(1)};
+        .paced = true, .keepalive_time_max = milliseconds(10), .silence_timeout = silence_timeout};
     server.session =
         std::make_unique<Http2Session>(std::move(streams.b), Http2Session::Role::Server, options, server);
     streams.a->write(http2_frames::kPreface + frame(4, 0, 0, "") + frame(1, 5, 1, get()));
@@ -142,21 +144,37 @@ struct CutClient {
   End server;
 };
 
-TEST_CASE("http2: a drain with a deadline waits for an unreachable agent only if a response is undelivered") {
+TEST_CASE("http2: a drain waits for an unreachable agent although the next hop acknowledged the response") {
   Loop loop("test");
-  CutClient served(loop), undelivered(loop), unhurried(loop);
-  undelivered.cut();
-  for (CutClient* client : {&served, &undelivered, &unhurried}) client->respond();
-  served.cut();
-  unhurried.cut();
-  undelivered.server.session->shut_down(loop.now() + hours(1));
-  unhurried.server.session->shut_down(kNever);
+  CutClient relayed(loop, hours(1)), impatient(loop, milliseconds(1500));
+  relayed.respond();
+  relayed.cut();
+  relayed.server.session->shut_down(loop.now() + hours(1));
   settle(loop);
-  served.server.session->shut_down(loop.now() + hours(1));
-  REQUIRE(wait_for(loop, [&] { return served.server.closed.has_value(); }));
+  impatient.respond();
+  impatient.cut();
+  impatient.server.session->shut_down(loop.now() + hours(1));
+  REQUIRE(wait_for(loop, [&] { return impatient.server.closed.has_value(); }));
   settle(loop);
-  EXPECT_FALSE(undelivered.server.closed.has_value());
-  EXPECT_FALSE(unhurried.server.closed.has_value());
+  EXPECT_FALSE(relayed.server.closed.has_value());
+}
+
+TEST_CASE("http2: responses count as delivered once a parked connection was quiet for the silence timeout") {
+  const Http2Options options{.silence_timeout = seconds(30)};
+  const auto at = [](int second) { return MonoTime{} + seconds(second); };
+  Http2Parking parking;
+  IdleState idle(at(0));
+  idle.on_idle(at(10));
+  idle.park(parking, nullptr, at(15));
+  idle.on_drain(options, at(0), at(39));
+  EXPECT_FALSE(idle.is_delivered());
+  idle.on_drain(options, at(20), at(49));  // the peer was still reading from a relay
+  EXPECT_FALSE(idle.is_delivered());
+  idle.on_drain(options, at(20), at(50));
+  EXPECT(idle.is_delivered());
+  idle.unpark(parking, at(50));
+  idle.on_idle(at(51));
+  EXPECT_FALSE(idle.is_delivered());
 }
 
 TEST_CASE("http2: an older agent gets no probe") {
