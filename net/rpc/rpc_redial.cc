@@ -55,6 +55,9 @@ class FailedStream final : public RpcStream {
   std::shared_ptr<State> state_;
 };
 
+// Both directions of a failed handshake have the same codes. net/tls words every verdict of ours like this.
+bool is_own_rejection(const Error& why) { return why.message.find("this host rejected ") != std::string::npos; }
+
 struct Link {
   Endpoint server;
   MonoTime since;
@@ -93,7 +96,7 @@ struct RpcRedialChannel::Core {
   std::size_t next = 0;              // of endpoints
   std::size_t failed_in_round = 0;
   std::size_t strangers_in_round = 0;  // of them, by what was shown
-  bool rejected_in_round = false;    // by one that does not show another CA
+  bool rejected_in_round = false;    // a server rejected us, not we it
   bool refused = false;              // in the last round
   Backoff backoff;                   // between rounds of failures
   Timer timer;
@@ -172,11 +175,11 @@ void RpcRedialChannel::Core::attempt_failed(const Error& why) {
   }
   if (why.code == Code::Unauthenticated || why.code == Code::Denied) {
     ++strangers_in_round;
-    rejected_in_round = rejected_in_round || why.cause != ErrorCause::UntrustedIssuer;
+    rejected_in_round = rejected_in_round || !is_own_rejection(why);
   }
   if (++failed_in_round < endpoints.size()) return dial();
-  // One rejection suffices, because the other addresses may be stale forever. A host with another CA may
-  // just have taken over such an address, so it counts only if every address is like it.
+  // One rejection suffices, because the other addresses may be stale forever. A host that we reject says
+  // nothing about our certificate, so it counts only if every address is like it.
   refused = !state.connected && (rejected_in_round || strangers_in_round == failed_in_round);
   start_round();
   const MonoTime at = loop.now() + backoff.next_jittered(rng);

@@ -124,6 +124,8 @@ TEST_CASE("server channel: it says so when no server takes its certificate, unti
 TEST_CASE("server channel: a dead address does not hide a refusal, and a stranger beside it is none") {
   Rig rig;
   TestServer server(rig.client, rig.pool, id_of(Kind::Server, node_id(100)), "a");
+  TestServer agent(rig.client, rig.pool, id_of(Kind::Agent, node_id(2)), "c");
+  net::Endpoint address = server.listener->local();
   const net::Endpoint dead = TestServer(rig.client, rig.pool, id_of(Kind::Server, node_id(101)), "b").listener->local();
   const Authority other("another root");
   bool is_refusal = true;
@@ -133,10 +135,14 @@ TEST_CASE("server channel: a dead address does not hide a refusal, and a strange
     rig.channel->set_trust(other.trust);
     is_refusal = false;
   }
-  rig.channel->set_servers({dead, server.listener->local()});
+  SUBCASE("the host at the address is not a server") {
+    address = agent.listener->local();
+    is_refusal = false;
+  }
+  rig.channel->set_servers({dead, address});
   REQUIRE(net::wait_for(rig.client, [&] { return rig.channel->state().failures >= 2; }));
   EXPECT_EQ(rig.channel->refused(), is_refusal);
-  rig.channel->set_servers({server.listener->local()});
+  rig.channel->set_servers({address});
   REQUIRE(net::wait_for(rig.client, [&] { return rig.channel->refused(); }));
   rig.channel->set_servers({dead});
   REQUIRE(net::wait_for(rig.client, [&] { return !rig.channel->refused(); }));
