@@ -11,6 +11,7 @@ from combinations.kinds import CALLERS, KINDS
 from deadlines import scaled
 from harness import Failed, expect, wait_until
 
+REFUSED = "refused"  # the key in Node.losses() of the connections that the kernel refused
 POLL_SECONDS = 0.2
 SHOWN_MAX = 12
 SEND_SECONDS = 0.1  # between the time that an application puts into a reply and its sending
@@ -178,8 +179,6 @@ class Judge:
     def can_be_counted(call, strike):
         """An agent's counters end with it. A lost reply is known only to the destination's agent."""
         node = strike.node
-        if call.kind.is_pinned and node.role == "back" and not call.arrivals:
-            return False  # refused as without the mesh; see "Failover in the caller" in docs/enforcement.md
         counts_it = node.role == call.caller.host or (call.kind.is_udp and call.arrivals)
         return not (counts_it and node.baseline is None and call.held_since(node) <= strike.ended)
 
@@ -195,6 +194,10 @@ class Judge:
                 # A WebSocket is a request until its upgrade. Other losses may be in both metrics.
                 combine = sum if kind.protocol == "websocket" else max
                 counted = combine(own[metric, "outbound", *pair] for metric in ("calls", "closed"))
+            if kind.is_pinned and counted < lost:  # the kernel has one count for all callers of a host
+                refused = min(own[REFUSED], lost - counted)
+                own[REFUSED] -= refused
+                counted += refused
             if counted < lost:
                 yield f"uncounted: {caller.name} -> {kind.name} lost {lost}, and the metrics show {counted:g}"
 

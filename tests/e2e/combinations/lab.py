@@ -14,7 +14,7 @@ import time
 import uuid
 from pathlib import Path
 
-from combinations.judge import Judge
+from combinations.judge import REFUSED, Judge
 from combinations.kinds import APPLICATION_USER, CALLERS
 from combinations.wire import Wire
 from deadlines import scaled
@@ -139,6 +139,9 @@ class Node(LifecycleHost):
             outcome = labels.get("result") or labels["reason"]
             if outcome not in NO_LOSS and (metric, outcome) != ("closed", "RESET_BY_SOURCE"):
                 counts[metric, labels["direction"], labels["source"], labels["destination"]] += float(value)
+        status = self.host.run([self.programs.meshctl, "capture", "status", "--json", *self.steer_place,
+                                "--cgroup-dir", self.lab.cgroup])[1]
+        counts[REFUSED] = json.loads(status)["RefusedTotal"]
         return counts
 
 
