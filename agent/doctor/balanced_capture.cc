@@ -5,7 +5,6 @@
 #include <set>
 
 #include "agent/capture/address_claims.h"
-#include "agent/doctor/name_list.h"
 #include "model/catalog/address_index.h"
 #include "model/peering/exports.h"
 #include "model/releases.h"

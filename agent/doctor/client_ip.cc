@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <set>
 
-#include "agent/doctor/name_list.h"
 #include "net/socket/client_address.h"
 
 namespace mesh::agent::doctor {

@@ -2,6 +2,10 @@
 // A command in a fix goes between single quotes and must work as printed.
 #pragma once
 
+#include <fmt/core.h>
+#include <fmt/ranges.h>
+
+#include <iterator>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -39,5 +43,15 @@ void account_for_shortage(Findings& findings, const DescriptorUsage& before, boo
 [[nodiscard]] std::string rounded(Duration duration);
 // The fix for a path that drops large packets. `interface` is empty if it is unknown.
 [[nodiscard]] std::string mtu_fix(std::string_view interface);
+
+inline constexpr std::size_t kFindingNamesMax = 8;
+
+// A list of names that is short enough for a finding.
+template <class Names>
+[[nodiscard]] std::string abbreviated_names(const Names& names) {
+  const auto end = std::ranges::next(names.begin(), kFindingNamesMax, names.end());
+  return fmt::format("{}{}", fmt::join(names.begin(), end, ", "),
+                     end == names.end() ? "" : fmt::format(" and {} more", names.size() - kFindingNamesMax));
+}
 
 }  // namespace mesh::agent::doctor

@@ -16,7 +16,6 @@
 #include "agent/callers/host_view.h"
 #include "agent/doctor/client_ip.h"
 #include "agent/doctor/findings.h"
-#include "agent/doctor/name_list.h"
 #include "base/clock.h"
 #include "base/os/file.h"
 #include "net/host/own_address.h"

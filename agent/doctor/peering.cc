@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <span>
 
-#include "agent/doctor/name_list.h"
 #include "base/text/message_decoder.h"
 #include "model/peering/commands.h"
 #include "model/peering/exports.h"

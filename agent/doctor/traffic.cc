@@ -4,7 +4,6 @@
 
 #include <set>
 
-#include "agent/doctor/name_list.h"
 #include "agent/doctor/proxy_protocol.h"
 #include "agent/doctor/udp_senders.h"
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "agent/doctor/name_list.h"
 #include "base/os/file.h"
 #include "base/text/integer.h"
 #include "model/policy/authorize.h"

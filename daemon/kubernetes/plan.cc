@@ -6,7 +6,7 @@
 
 #include "agent/containers/firewall.h"
 #include "agent/containers/labels.h"
-#include "agent/doctor/name_list.h"
+#include "agent/doctor/finding.h"
 #include "daemon/kubernetes/frontends.h"
 #include "net/address.h"
 
