@@ -14,11 +14,9 @@ void warn_of_unenforced_changes(Invocation& run) {
   for (const JsonValue& problem : list->at("Problems").items())
     if (cell(problem, "Rule") == model::kRevertedRule && cell(problem, "Severity") == "critical")
       return print_warnings(
-          {"changes are stored but not in effect on hosts that reject the servers' catalog, because the "
-           "servers "
-           "were reverted to an older copy; run 'meshctl problems' for the remedy and 'meshctl rollout' for "
-           "the "
-           "hosts"});
+          {"changes are stored but not in effect on hosts that reject the servers' catalog, because "
+           "the servers were reverted to an older copy; run 'meshctl problems' for the remedy and "
+           "'meshctl rollout' for the hosts"});
 }
 
 }  // namespace mesh::cli
