@@ -1,7 +1,5 @@
 #include "agent/reports/flow_history.h"
 
-#include <thread>
-
 #include "agent/state/record_file.h"
 #include "base/clock.h"
 #include "base/os/file.h"
@@ -66,7 +64,8 @@ TEST_CASE("the first report after a stall has the calls of the stall") {
   Fixture f;
   EXPECT(f.report(0).flows.empty());
   f.seen = {flow("/late")};
-  std::this_thread::sleep_for(kFlowsLateMax + milliseconds(50));
+  net::Loop elsewhere("stall");
+  (void)elsewhere.run_until([] { return false; }, kFlowsLateMax + milliseconds(50));
   f.history->set_host({.watched_hash = 7});
   EXPECT_EQ(f.report(1).flows.size(), 1u);
 }
