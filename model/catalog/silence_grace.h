@@ -2,8 +2,8 @@
 // otherwise be empty, even after failover. Pure; any thread.
 //
 // The state machine marks `serfHealth` when it turns from passing to silent, and the leader removes the mark
-// after kSilenceGrace. Both ends are changes of the catalog, so they wake blocking queries and need no clock
-// on the agents.
+// after kSilenceGrace. Both ends are changes of the catalog, so they wake blocking queries. If the
+// servers fall silent too, each agent ends the grace by its own clock (agent/grace_limit.h).
 #pragma once
 
 #include <algorithm>

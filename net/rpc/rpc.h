@@ -98,7 +98,7 @@ class RpcChannel {
   // stream.
   [[nodiscard]] virtual std::unique_ptr<RpcStream> open(RpcMethod method, Bytes request,
                                                         RpcStreamObserver& observer) = 0;
-  // There are servers, and none of them takes us for who we are (or we them): our certificate, or our roots, are out of date.
+  // No server is connected, and one rejects our certificate or all show an unknown CA: ours, or our roots, are out of date.
   [[nodiscard]] virtual bool refused() const { return false; }
   // Changes when a new connection replaces the current one. Streams on the old one are closed after a grace period.
   [[nodiscard]] virtual std::uint64_t generation() const { return 0; }
