@@ -41,7 +41,7 @@ time.sleep(60)
 def sites(network, build, more=""):
     """A mesh whose second host runs the services. more: configuration of both hosts."""
     a, b = two_hosts(network, Programs(build), SERVICE, threads=1)
-    Nginx(b.host, 8080, {"small": 1024, "large": 64 << 10, "big": 64 << 20})
+    Nginx(b.host, 8080, {"small": 1024, "medium": 1500, "large": 64 << 10, "big": 64 << 20})
     Nginx(b.host, f"{HTTP2_PORT} http2", {"small": 1024}, "nginx-http2")
     for host, role in ((a, "server"), (b, "agent")) if more else ():
         host.add_service_file("more", more.replace("REQUESTS", host.host.path("requests.log")))  # the log itself takes 500 lines a second

@@ -1,10 +1,12 @@
 """Compares meshd with other proxies in many short rounds.
 
-A round runs each load on all its paths in succession, in a new order, so that both sides of a ratio meet the
-same conditions. The best peer of a row is the one with the lowest median.
+A load at a fixed rate runs on meshd and on one peer at the same time; see simultaneous.py. Its best peer is
+the one with the highest ratio. Any other load takes all the CPU time that it can get, so a round runs it on
+all its paths in succession, in a new order. Its best peer is the one with the lowest median.
 """
 
 import argparse
+import operator
 import random
 import re
 import statistics
@@ -14,13 +16,16 @@ from typing import NamedTuple
 
 from cases import Case, run_load
 from harness import expect
+from simultaneous import Paced, Result
 from table import print_table
 
-Result = dict[str, float]
 Load = Callable[[Case], Result]
-Results = dict[tuple[Load, Case], list[Result]]
+# A key's second path is the one that meshd ran with at the same time, if any.
+Key = tuple[Load, Case, Case | None]
+Results = dict[Key, list[Result]]
 
 RATIO_MAX = 1.1  # a row above it is reported
+BUSY_MAX = 0.7  # of all CPUs; above it, simultaneous paths delay each other
 
 
 class Paths(NamedTuple):
@@ -45,6 +50,8 @@ CPU = Cost("CPU per request (µs)", lambda result: 1e6 * result["cpu"] / result[
 CPU_PER_GB = Cost("CPU per GB (ms)", lambda result: 1e12 * result["cpu"] / result["bytes"])
 ADDED_P50 = Cost("added p50 (µs)", lambda result: result["p50"], added)
 P99 = Cost("p99 (µs)", lambda result: result["p99"])
+WAKE_UPS = Cost("wake-ups per request", lambda result: result["wakeups"] / result["requests"])
+MEMORY = Cost("anonymous memory (MiB)", lambda result: result["memory"])  # of a Paced load only
 
 
 class Row(NamedTuple):
@@ -60,13 +67,27 @@ class Row(NamedTuple):
     def proxied(self) -> list[Case]:
         return [case for case in (self.paths.mesh, *self.paths.peers, self.paths.floor) if case]
 
-    def values(self, results: Results, case: Case) -> list[float]:
-        values = [self.cost.value(result) for result in results[self.load, case]]
+    def absolute(self, results: Results, case: Case, rival: Case | None) -> list[float]:
+        key = self.load, case, rival if isinstance(self.load, Paced) else None
+        return list(map(self.cost.value, results[key]))
+
+    def values(self, results: Results, case: Case, rival: Case | None = None) -> list[float]:
+        """For meshd under a Paced load, rival selects the rounds that it shared with that path."""
+        values = self.absolute(results, case, rival or case)
         if not self.cost.relative:
             return values
         assert self.paths.direct
-        direct = map(self.cost.value, results[self.load, self.paths.direct])
-        return list(map(self.cost.relative, values, direct))
+        return list(map(self.cost.relative, values, self.absolute(results, self.paths.direct, rival or case)))
+
+    def ratios(self, results: Results, rival: Case) -> list[float]:
+        """meshd's cost divided by the rival's, for each round."""
+        mesh = self.values(results, self.paths.mesh, rival)
+        return list(map(operator.truediv, mesh, self.values(results, rival)))
+
+    def best_peer(self, results: Results) -> Case:
+        if isinstance(self.load, Paced):
+            return max(self.paths.peers, key=lambda peer: statistics.median(self.ratios(results, peer)))
+        return min(self.paths.peers, key=lambda peer: statistics.median(self.values(results, peer)))
 
 
 def rows_of(name: str, paths: Paths, load: Load, *costs: Cost) -> list[Row]:
@@ -94,28 +115,44 @@ def http2(path: str, requests: int, *options: str) -> Load:
     return load
 
 
-def run_round(rows: list[Row], order: random.Random) -> dict[tuple[Load, Case], Result]:
-    results = {}
+def run_round(rows: list[Row], order: random.Random) -> dict[Key, Result]:
+    results: dict[Key, Result] = {}
     for load in dict.fromkeys(row.load for row in rows):
         cases: dict[Case, str] = {}
         for row in (row for row in rows if row.load is load):
             direct = [row.paths.direct] if row.cost.relative and row.paths.direct else []
             cases.update(dict.fromkeys(row.proxied() + direct, row.name))
         for case in order.sample(list(cases), len(cases)):
-            result = results[load, case] = load(case)
+            result = results[load, case, None] = load(case)
             expect(result["requests"] and not result["failures"], f"{cases[case]}, {case.name}: {result}")
     return results
 
 
+def pairings(rows: list[Row]) -> dict[tuple[Paced, Case], list[Case]]:
+    """The paths that run at the same time, for each rival. All rivals together would saturate the machine."""
+    groups: dict[tuple[Paced, Case], list[Case]] = {}
+    for row in rows:
+        if isinstance(row.load, Paced):
+            for rival in row.proxied()[1:]:
+                cases = groups.setdefault((row.load, rival), [row.paths.mesh, rival])
+                if row.cost.relative and row.paths.direct and row.paths.direct not in cases:
+                    cases.append(row.paths.direct)
+    return groups
+
+
 def measure(rows: list[Row], seconds: float) -> Results:
-    """Runs as many rounds as fit, but at least two. The first only fills the connection pools."""
-    order, start = random.Random(0), time.monotonic()
-    results: Results = {key: [] for key in run_round(rows, order)}
-    rounds = 1
-    while rounds == 1 or (time.monotonic() - start) * (rounds + 1) / rounds < seconds:
-        for key, result in run_round(rows, order).items():
+    """Runs as many rounds as fit, but at least one. An extra round first fills the connection pools."""
+    order, start, groups = random.Random(0), time.monotonic(), pairings(rows)
+    alternating = [row for row in rows if not isinstance(row.load, Paced)]
+    results: Results = {key: [] for key in run_round(alternating, order)}
+    rounds, paced_seconds = 0, sum(load.seconds for load, _ in groups)
+    while not rounds or (rounds + 2) * ((time.monotonic() - start) / (rounds + 1) + paced_seconds) < seconds:
+        for key, result in run_round(alternating, order).items():
             results[key].append(result)
         rounds += 1
+    for (load, rival), cases in groups.items():
+        for case, series in load.together(cases, rounds, order).items():
+            results[load, case, rival] = series
     return results
 
 
@@ -132,19 +169,20 @@ def with_quartiles(ratios: list[float]) -> str:
 def report(rows: list[Row], results: Results, baseline: str = "Best peer") -> None:
     table, behind = [], []
     for row in rows:
-        values = {case: row.values(results, case) for case in row.proxied()}
-        best = min(row.paths.peers, key=lambda case: statistics.median(values[case]))
-        ratios = {case: [one / other for one, other in zip(values[case], values[best])] for case in values}
-        mesh, floor = row.paths.mesh, row.paths.floor
-        table.append([row.label, figure(values[mesh]),
-                      figure(values[best]) + (f" ({best.name})" if best.name != baseline else ""),
-                      with_quartiles(ratios[mesh]),
-                      *([figure(values[floor]), with_quartiles(ratios[floor])] if floor else [])])
-        if statistics.median(ratios[mesh]) > RATIO_MAX:
-            behind.append(f"{row.label}: {with_quartiles(ratios[mesh])} times {best.name}")
+        best, floor = row.best_peer(results), row.paths.floor
+        ratios = row.ratios(results, best)
+        suffix = f" ({best.name})" if best.name != baseline else ""
+        table.append([row.label, figure(row.values(results, row.paths.mesh, best)),
+                      figure(row.values(results, best)) + suffix, with_quartiles(ratios)])
+        if floor:
+            table[-1] += [figure(row.values(results, floor)),
+                          with_quartiles(list(map(operator.truediv, ratios, row.ratios(results, floor))))]
+        if statistics.median(ratios) > RATIO_MAX:
+            behind.append(f"{row.label}: {with_quartiles(ratios)} times {best.name}")
     columns = ["Cost", "meshd", baseline, "Ratio (quartiles)", "Floor", "Floor's ratio"][:len(table[0])]
     print_table(f"Medians of {len(next(iter(results.values())))} rounds", columns, table)
     report_peers(rows, results)
+    report_busy(results)
     print(f"\nRows with a ratio above {RATIO_MAX}: {len(behind)}", *behind, sep="\n  ")
 
 
@@ -156,15 +194,33 @@ def report_peers(rows: list[Row], results: Results) -> None:
     for row in rows:
         cells = {peer.name: figure(row.values(results, peer)) for peer in row.paths.peers}
         if row.cost.relative and row.paths.direct:
-            cells["Direct (µs)"] = figure(list(map(row.cost.value, results[row.load, row.paths.direct])))
+            cells["Direct (µs)"] = figure(row.absolute(results, row.paths.direct, row.best_peer(results)))
         table.append([row.label, *(cells.get(name, "") for name in (*names, "Direct (µs)"))])
     print_table("All peers", ["Cost", *names, "Direct (µs)"], table)
+    ratios = {row.label: {peer.name: with_quartiles(row.ratios(results, peer)) for peer in row.paths.peers}
+              for row in rows if isinstance(row.load, Paced)}
+    if ratios:
+        print_table("Ratio (quartiles) to each peer, measured at the same time", ["Cost", *names],
+                    [[label, *(cells.get(name, "") for name in names)] for label, cells in ratios.items()])
 
 
-def arguments(description: str | None, seconds: int, *folders: str) -> argparse.Namespace:
+def report_busy(results: Results) -> None:
+    shares = [statistics.median(result["busy"] for result in series)
+              for (_, _, rival), series in results.items() if rival]
+    if shares:
+        print(f"\nThe CPUs were up to {max(shares):.0%} busy during simultaneous loads.")
+        if max(shares) > BUSY_MAX:
+            print(f"Above {BUSY_MAX:.0%}, their latencies and wake-ups are unreliable; use an idle machine.")
+
+
+def argument_parser(description: str | None, seconds: int, *folders: str) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=description)
     for folder in ("build", *folders):
         parser.add_argument(folder, help="a build folder")
     parser.add_argument("--seconds", type=float, default=seconds,
                         help="the time for all rounds (default: %(default)s)")
-    return parser.parse_args()
+    return parser
+
+
+def arguments(description: str | None, seconds: int, *folders: str) -> argparse.Namespace:
+    return argument_parser(description, seconds, *folders).parse_args()

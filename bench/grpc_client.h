@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "base/check.h"
 
@@ -41,6 +42,11 @@ class GrpcClient {
                                 field("te", "trailers")};
     const nghttp2_data_provider body{{}, read_body};
     nghttp2_submit_request(session_, nullptr, headers.data(), headers.size(), &body, nullptr);
+    return output();
+  }
+
+  // Returns the bytes that are due.
+  std::string output() {
     std::string out;
     const std::uint8_t* bytes = nullptr;
     for (ssize_t size = 0; (size = nghttp2_session_mem_send(session_, &bytes)) > 0;)
@@ -48,10 +54,10 @@ class GrpcClient {
     return out;
   }
 
-  // Returns whether the call has ended.
+  // Returns whether the data ended the call.
   bool receive(std::string_view data) {
     const auto* bytes = reinterpret_cast<const std::uint8_t*>(data.data());
-    return nghttp2_session_mem_recv(session_, bytes, data.size()) < 0 || ended_;
+    return nghttp2_session_mem_recv(session_, bytes, data.size()) < 0 || std::exchange(ended_, false);
   }
   [[nodiscard]] bool succeeded() const { return succeeded_; }
 

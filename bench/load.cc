@@ -1,9 +1,9 @@
 // load: an HTTP/1.1 client for benchmarks. Each connection sends a request, waits for its answer, sends the next.
 //
 //   load ADDRESS PORT REQUEST-FILE --connections N --seconds S [--numbers M] [--requests N] [--rate R] [--close | --once]
-//        [--cpu PID]... [--user UID]... [--grpc PATH]
+//        [--cpu PID]... [--user UID]... [--grpc PATH] [--warm-up N] [--paced]
 //
-// With --grpc, the request file holds a message, and each request is a unary call of that method. For closed loops only.
+// With --grpc, the request file holds a message, and each request is a unary call of that method.
 //
 // ADDRESS may be a comma-separated list, whose members may have their own :PORT. The connections go to them in turn, and
 // each pass over the list uses the next --user. In an open loop, the Nth member gets a share of the requests proportional to 1/N.
@@ -16,8 +16,11 @@
 // or R a second, and the run ends when all have ended, after S seconds at most. Answers need a Content-Length and a
 // status of 2xx; everything else is a failure, after which the connection is made anew. Prints one JSON object: requests, failures,
 // seconds, bytes, and in microseconds the time of a request at 50, 90, 99 and 100 % and the longest time between two good answers.
-// --cpu: also reports the CPU seconds of these processes. Kept connections then get one response before the measurement
+// --cpu: also reports the CPU seconds and wake-ups of these processes. Kept connections then get one response before the measurement
 // starts, which excludes their handshakes, and finish their last request, so that proxies keep their pooled connections.
+// --warm-up: the number of those first responses on each connection.
+// --paced: prints "ready" after them, and then runs one round of the open loop for each line "START SEED" on standard input.
+// START is a time of CLOCK_MONOTONIC in nanoseconds, and SEED determines the sequence of targets. Each round prints its result.
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <netinet/tcp.h>
@@ -28,12 +31,12 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cinttypes>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
 #include <deque>
-#include <filesystem>
-#include <fstream>
+#include <optional>
 #include <sstream>
 #include <string>
 #include <string_view>
@@ -46,6 +49,7 @@
 #include "base/os/file.h"
 #include "base/rng.h"
 #include "bench/grpc_client.h"
+#include "bench/process_usage.h"
 
 namespace {
 
@@ -64,6 +68,8 @@ struct Options {
   std::uint64_t requests_max = UINT64_MAX;
   bool close = false;
   bool once = false;
+  bool paced = false;
+  std::uint32_t warm_up = 1;
   std::uint64_t rate = 0;  // 0: all in one moment, or as fast as answers come
   std::uint64_t numbers = 100'000'000;
   std::vector<std::string> pids;
@@ -75,7 +81,7 @@ struct Totals {
   std::uint64_t bytes = 0;
   Duration gap{};  // the longest between two good answers
   Duration time{};
-  double cpu_seconds = 0;
+  bench::ProcessUsage usage{};
   std::vector<std::uint32_t> micros{};
 };
 
@@ -119,17 +125,51 @@ class Load {
  public:
   explicit Load(Options options) : options_(std::move(options)), epoll_(epoll_create1(0)) {}
 
-  Totals run() {
+  void run(void (*report)(Totals)) {
     std::vector<Client> clients(options_.connections);
     for (std::size_t n = 0; n < options_.targets.size(); ++n) weights_.push_back((n == 0 ? 0 : weights_.back()) + 1'000'000 / (n + 1));
     for (std::size_t n = 0; n < clients.size(); ++n) {
       clients[n].target = n % weights_.size();
       if (!options_.users.empty()) clients[n].user = options_.users[n / weights_.size() % options_.users.size()];
     }
-    const bool settled = !options_.pids.empty() && !options_.close && !options_.once;
-    std::size_t opened = open_loop() || settled ? make_free(clients) : 0;
-    const double cpu_before = cpu_seconds();
-    const MonoTime begin = mono_now();
+    const std::size_t opened = open_loop() || settled() ? make_free(clients) : 0;
+    if (options_.paced) {
+      fmt::print("ready\n");
+      std::int64_t start = 0;
+      std::uint64_t seed = 0;
+      while (std::fflush(stdout) == 0 && std::scanf("%" SCNd64 " %" SCNu64, &start, &seed) == 2) {
+        rng_ = Rng(seed);
+        report(measure(clients, opened, MonoTime(Duration(start))));
+      }
+    } else {
+      report(measure(clients, opened, std::nullopt));
+    }
+    for (const Client& client : clients) {
+      if (client.fd >= 0) close(client.fd);
+    }
+    close(epoll_);
+  }
+
+ private:
+  struct Client {
+    std::size_t target = 0;
+    uid_t user = geteuid();
+    int fd = -1;
+    bool connected = false;
+    std::uint32_t cold = 0;  // how many of its next requests are not of an open loop
+    std::string out;
+    std::size_t sent = 0;
+    bool blocked = false;  // waits for room to send the rest
+    MonoTime since;
+    Answer answer;
+    std::unique_ptr<bench::GrpcClient> grpc;
+  };
+
+  [[nodiscard]] bool settled() const { return options_.paced || (!options_.pids.empty() && !options_.close && !options_.once); }
+
+  Totals measure(std::vector<Client>& clients, std::size_t opened, std::optional<MonoTime> start) {
+    const bench::ProcessUsage before = bench::usage_of(options_.pids);
+    const MonoTime begin = start.value_or(mono_now());
     const MonoTime end = begin + options_.time;
     if (!open_loop()) {
       for (Client* client : std::exchange(free_, {})) next(*client);
@@ -140,43 +180,13 @@ class Load {
       const Duration wait = open_loop() ? begin + nth(due_) - mono_now() : milliseconds(opened < clients.size() ? 1 : 100);
       serve(wait);
     }
-    if (settled) totals_.failures += drain(clients.size());
+    if (settled()) totals_.failures += drain(clients.size(), options_.time);
     totals_.time = mono_now() - begin;
-    totals_.cpu_seconds = cpu_seconds() - cpu_before;
-    for (const Client& client : clients) {
-      if (client.fd >= 0) close(client.fd);
-    }
+    totals_.usage = bench::usage_of(options_.pids).since(before);
     if (options_.once) totals_.failures += clients.size() - ended_;
-    close(epoll_);
-    return std::move(totals_);
-  }
-
- private:
-  struct Client {
-    std::size_t target = 0;
-    uid_t user = geteuid();
-    int fd = -1;
-    bool connected = false;
-    bool cold = false;  // its next request is not one of an open loop
-    std::string out;
-    std::size_t sent = 0;
-    bool blocked = false;  // waits for room to send the rest
-    MonoTime since;
-    Answer answer;
-    std::unique_ptr<bench::GrpcClient> grpc;
-  };
-
-  [[nodiscard]] double cpu_seconds() const {
-    double sum = 0;
-    for (const std::string& pid : options_.pids) {
-      std::error_code missing;
-      for (const auto& task : std::filesystem::directory_iterator("/proc/" + pid + "/task", missing)) {
-        std::uint64_t nanoseconds = 0;
-        std::ifstream(task.path() / "schedstat") >> nanoseconds;
-        sum += 1e-9 * static_cast<double>(nanoseconds);
-      }
-    }
-    return sum;
+    due_ = 0;
+    waiting_.clear();
+    return std::exchange(totals_, {});
   }
 
   void serve(Duration wait) {
@@ -189,18 +199,18 @@ class Load {
   // Those that are kept get one answer first: else their handshakes would be the tail of the times. Returns how many there are.
   std::size_t make_free(std::vector<Client>& clients) {
     for (Client& client : clients) {
-      client.cold = !options_.close;
+      client.cold = options_.close ? 0 : options_.warm_up;
       renew(client);
     }
-    drain(clients.size());
+    drain(clients.size(), std::max<Duration>(options_.time, seconds(3) * options_.warm_up));
     totals_ = {.failures = totals_.failures};
     return clients.size();
   }
 
   // Waits for the responses in flight. Returns how many are still missing.
-  std::size_t drain(std::size_t clients) {
+  std::size_t drain(std::size_t clients, Duration patience) {
     draining_ = true;
-    const MonoTime end = mono_now() + std::max<Duration>(options_.time, seconds(3));
+    const MonoTime end = mono_now() + std::max<Duration>(patience, seconds(3));
     while (free_.size() < clients && mono_now() < end) serve(milliseconds(100));
     draining_ = false;
     return clients - free_.size();
@@ -278,7 +288,13 @@ class Load {
     if (size <= 0) return fail(client);
     totals_.bytes += static_cast<std::uint64_t>(size);
     if (client.grpc) {
-      if (client.grpc->receive({buffer, static_cast<std::size_t>(size)})) client.grpc->succeeded() ? finish(client) : fail(client);
+      const bool ended = client.grpc->receive({buffer, static_cast<std::size_t>(size)});
+      if (open_loop()) {  // acknowledgments cannot wait for the next call
+        client.out = client.grpc->output();
+        client.sent = 0;
+        if (!client.out.empty()) send_rest(client);
+      }
+      if (ended) client.grpc->succeeded() ? finish(client) : fail(client);
       return;
     }
     switch (client.answer.take({buffer, static_cast<std::size_t>(size)})) {
@@ -289,7 +305,8 @@ class Load {
   }
 
   void next(Client& client) {
-    if ((open_loop() || draining_) && !options_.close && !std::exchange(client.cold, false)) return free_.push_back(&client);
+    if (client.cold > 0) --client.cold;
+    else if ((open_loop() || draining_) && !options_.close) return free_.push_back(&client);
     if (!options_.close && !options_.once) client.since = mono_now();
     send_request(client);
   }
@@ -358,7 +375,8 @@ unsigned long number_of(const std::string& word) { return std::strtoul(word.c_st
 
 Result<Options> parse(const std::vector<std::string>& words) {
   if (words.size() < 3) return error(Code::Invalid, "usage: load ADDRESS PORT REQUEST-FILE --connections N --seconds S "
-                                                  "[--numbers M] [--requests N] [--rate R] [--close | --once] [--cpu PID]... [--user UID]... [--grpc PATH]");
+                                                  "[--numbers M] [--requests N] [--rate R] [--close | --once] [--cpu PID]... [--user UID]... [--grpc PATH] "
+                                                  "[--warm-up N] [--paced]");
   Options out;
   std::istringstream list(words[0]);
   for (std::string member; std::getline(list, member, ',');) {
@@ -372,8 +390,8 @@ Result<Options> parse(const std::vector<std::string>& words) {
   MESH_TRY(request, read_file(words[2], ByteCount{1 << 20}));
   out.request = std::move(request);
   for (std::size_t i = 3; i < words.size(); ++i) {
-    if (words[i] == "--close" || words[i] == "--once") {
-      (words[i] == "--close" ? out.close : out.once) = true;
+    if (words[i] == "--close" || words[i] == "--once" || words[i] == "--paced") {
+      (words[i] == "--close" ? out.close : words[i] == "--once" ? out.once : out.paced) = true;
       continue;
     }
     if (i + 1 == words.size()) return error(Code::Invalid, "{} needs a number", words[i]);
@@ -383,18 +401,29 @@ Result<Options> parse(const std::vector<std::string>& words) {
     else if (words[i] == "--rate") out.rate = number;
     else if (words[i] == "--numbers") out.numbers = number;
     else if (words[i] == "--requests") out.requests_max = number;
+    else if (words[i] == "--warm-up") out.warm_up = static_cast<std::uint32_t>(number);
     else if (words[i] == "--user") out.users.push_back(static_cast<uid_t>(number));
     else if (words[i] == "--grpc") out.grpc_path = words[i + 1];
     else if (words[i] == "--cpu") out.pids.push_back(words[i + 1]);
     else return error(Code::Invalid, "unknown option {}", words[i]);
     ++i;
   }
+  if (out.paced && (out.rate == 0 || out.once)) return error(Code::Invalid, "--paced requires --rate, and excludes --once");
   return out;
 }
 
 std::uint32_t at_share(const std::vector<std::uint32_t>& sorted, double share) {
   if (sorted.empty()) return 0;
   return sorted[std::min(sorted.size() - 1, static_cast<std::size_t>(share * static_cast<double>(sorted.size())))];
+}
+
+void print_totals(Totals totals) {
+  const double took = static_cast<double>(totals.time.count()) / 1e9;
+  std::sort(totals.micros.begin(), totals.micros.end());
+  fmt::print(R"({{"requests": {}, "failures": {}, "seconds": {:.3f}, "bytes": {}, "p50": {}, "p90": {}, "p99": {}, "max": {}, "gap": {}, "cpu": {:.6f}, "wakeups": {}}})"
+             "\n",
+             totals.requests, totals.failures, took, totals.bytes, at_share(totals.micros, 0.5), at_share(totals.micros, 0.9),
+             at_share(totals.micros, 0.99), at_share(totals.micros, 1), totals.gap.count() / 1000, totals.usage.cpu_seconds, totals.usage.wakeups);
 }
 
 }  // namespace
@@ -405,12 +434,6 @@ int main(int argc, char** argv) {
     fmt::print(stderr, "load: {}\n", options.error().message);
     return 2;
   }
-  Totals totals = Load(std::move(*options)).run();
-  const double took = static_cast<double>(totals.time.count()) / 1e9;
-  std::sort(totals.micros.begin(), totals.micros.end());
-  fmt::print(R"({{"requests": {}, "failures": {}, "seconds": {:.3f}, "bytes": {}, "p50": {}, "p90": {}, "p99": {}, "max": {}, "gap": {}, "cpu": {:.6f}}})"
-             "\n",
-             totals.requests, totals.failures, took, totals.bytes, at_share(totals.micros, 0.5), at_share(totals.micros, 0.9),
-             at_share(totals.micros, 0.99), at_share(totals.micros, 1), totals.gap.count() / 1000, totals.cpu_seconds);
+  Load(std::move(*options)).run(print_totals);
   return 0;
 }

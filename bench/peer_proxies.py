@@ -142,15 +142,16 @@ def nginx_http(server: str, scheme: str, target: str, *, large: bool) -> str:
                              buffers=NGINX_LARGE if large else "")
 
 
-def nginx_servers(port: int, tls: Path) -> tuple[str, str]:
+def nginx_servers(port: int, tls: Path, *, grpc: bool = False) -> tuple[str, str]:
     """The listener and TLS settings of the caller's proxy and of the destination's."""
+    listen, ssl = (f"listen {port} http2", "grpc_ssl") if grpc else (f"listen {port}", "proxy_ssl")
     # Unlike a ticket, the built-in session cache does not parse the client certificate again.
-    far = (f"listen {port} ssl; ssl_certificate {tls}/leaf.crt; ssl_certificate_key {tls}/leaf.key; "
+    far = (f"{listen} ssl; ssl_certificate {tls}/leaf.crt; ssl_certificate_key {tls}/leaf.key; "
            f"ssl_protocols TLSv1.2; ssl_ciphers {CIPHER}; ssl_session_cache builtin; "
            f"ssl_session_tickets off; ssl_client_certificate {tls}/root.crt; ssl_verify_client on;")
-    near = (f"listen {port}; proxy_ssl_certificate {tls}/leaf.crt; proxy_ssl_certificate_key {tls}/leaf.key; "
-            f"proxy_ssl_trusted_certificate {tls}/root.crt; proxy_ssl_verify on; "
-            f"proxy_ssl_name {SERVER_NAME}; proxy_ssl_protocols TLSv1.2;")
+    near = (f"{listen}; {ssl}_certificate {tls}/leaf.crt; {ssl}_certificate_key {tls}/leaf.key; "
+            f"{ssl}_trusted_certificate {tls}/root.crt; {ssl}_verify on; "
+            f"{ssl}_name {SERVER_NAME}; {ssl}_protocols TLSv1.2;")
     return near, far
 
 

@@ -19,6 +19,12 @@ http {{ access_log off; sendfile on; tcp_nodelay on; keepalive_requests 10000000
     location = /bench.Echo/Call {{ default_type application/grpc; add_trailer grpc-status 0; return 200 "{message}"; }}
     location = /address {{ return 200 $remote_addr; }}
     location /api/ {{ return 200 "{message}"; }}
+    # These respond after the request's body, as applications do: mirror reads it, and empty_gif rejects a POST with 405.
+    location = /orders {{ mirror /discard; empty_gif; error_page 405 = /medium; }}
+    location = /bench.Orders/Place {{ mirror /discard; empty_gif; error_page 405 = /message; }}
+    location = /discard {{ return 204; }}
+    location = /medium {{ sendfile off; }}
+    location = /message {{ sendfile off; default_type application/grpc; add_trailer grpc-status 0; }}
     location = /small {{ sendfile off; }} }} }}  # head and body in one packet
 """
 

@@ -11,14 +11,15 @@ from cases import Case, get
 from comparison import ADDED_P50, CPU, P99, Paths, Row, arguments, http1, http2, measure, report, rows_of
 from hosts import Network
 from peer_proxies import Hop, http1_peers, http2_peers, relay_pair, tcp_peers
+from simultaneous import Paced
 
 
 def http1_rows(build: str, a: Any, b: Any) -> list[Row]:
     hop = Hop(a.host, b.host, 8080)
     direct, floor = Case("Direct", b.host.address, hop.port, client=a.host), relay_pair(hop, build)
     busy, single = http1(build, get("/small"), 64, 0.25), http1(build, get("/small"), 1, 0.15)
-    light = http1(build, get("/small"), 1, 0.25, "--rate", 200)
-    moderate = http1(build, get("/small"), 4, 0.25, "--rate", 1000)
+    light = Paced(build, get("/small"), connections=1, rate=200, seconds=0.25)
+    moderate = Paced(build, get("/small"), connections=4, rate=1000, seconds=0.25)
     rows = []
     for name, paths in (("TCP", Paths(through(a, b, "opaque"), tcp_peers(hop), direct, floor)),
                         ("HTTP/1.1", Paths(through(a, b), http1_peers(hop), direct, floor))):

@@ -15,7 +15,8 @@ from harness import wait_until
 from peer_proxies import (CIPHER, PORTS, SERVER_NAME, certificates, envoy_label, haproxy_label, nginx_label,
                           nginx_servers, start_listening)
 
-APPLICATION_PORT = 8080
+HTTP, GRPC = "http/1.1", "h2"
+APPLICATION_PORTS = {HTTP: 8080, GRPC: 8081}
 
 NGINX = """daemon off; worker_processes auto; user root; pid {folder}/pid;
 events {{ worker_connections 8000; }}
@@ -26,8 +27,10 @@ http {{ access_log off; keepalive_requests 100000000; keepalive_timeout 600;
   {services} }}"""
 NGINX_SERVICE = """upstream s{port} {{ {targets} keepalive 128; keepalive_requests 100000000;
     keepalive_timeout 600; }}
-  server {{ {server} location / {{ proxy_pass {scheme}://s{port}; }} }}
+  server {{ {server} location / {{ {forward}://s{port}; }} }}
 """
+# By protocol: to the other host, and to the application.
+NGINX_FORWARD = {HTTP: ("proxy_pass https", "proxy_pass http"), GRPC: ("grpc_pass grpcs", "grpc_pass grpc")}
 HAPROXY = f"""global
   maxconn 8000
   ssl-default-server-options ssl-max-ver TLSv1.2
@@ -46,12 +49,13 @@ Starter = Callable[[Any, list[Route]], list[Any]]
 
 
 def start_nginx(host: Any, routes: list[Route]) -> list[Any]:
-    folder = Path(host.path("nginx-proxy"))
+    folder = Path(host.path(f"nginx-{routes[0].port}"))
     folder.mkdir()
     services = "".join(NGINX_SERVICE.format(
-        port=route.port, scheme="http" if route.inbound else "https",
+        port=route.port, forward=NGINX_FORWARD[route.protocol][route.inbound],
         targets="".join(f"server {address}:{port};" for address, port in route.targets),
-        server=nginx_servers(route.port, certificates(host))[route.inbound]) for route in routes)
+        server=nginx_servers(route.port, certificates(host), grpc=route.protocol == GRPC)[route.inbound])
+        for route in routes)
     (folder / "conf").write_text(NGINX.format(folder=folder, services=services))
     master = start_listening(host, routes[-1].port, ["nginx", "-e", "stderr", "-c", f"{folder}/conf"])
     children = Path(f"/proc/{master.pid}/task/{master.pid}/children")
@@ -64,11 +68,12 @@ def start_haproxy(host: Any, routes: list[Route]) -> list[Any]:
     secure = f"ssl crt {tls}/leaf.pem ca-file {tls}/root.crt verify required"
     lines = [HAPROXY]
     for route in routes:
-        lines.append(f"listen s{route.port}\n  bind :{route.port} {secure if route.inbound else ''}")
+        proto = "proto h2" if route.protocol == GRPC else ""
+        lines.append(f"listen s{route.port}\n  bind :{route.port} {secure if route.inbound else ''} {proto}")
         options = "" if route.inbound else f"{secure} verifyhost {SERVER_NAME}"
-        lines += [f"  server {address} {address}:{port} {options} pool-purge-delay 600s"
+        lines += [f"  server {address} {address}:{port} {options} {proto} pool-purge-delay 600s"
                   for address, port in route.targets]
-    path = Path(host.path("haproxy.cfg"))
+    path = Path(host.path(f"haproxy-{routes[0].port}.cfg"))
     path.write_text("\n".join(lines) + "\n")
     return [start_listening(host, routes[-1].port, ["haproxy", "-db", "-f", str(path)])]
 
@@ -77,18 +82,17 @@ def start_envoy(host: Any, routes: list[Route]) -> list[Any]:
     return [start_listening(host, routes[-1].port, envoy_command(host, routes, certificates(host), None))]
 
 
-def start_peer(name: str, start: Starter, caller: Any, destinations: list[Any], services: int) -> Case:
+PEERS: dict[str, tuple[Callable[[], str], Starter]] = {
+    "nginx": (nginx_label, start_nginx), "haproxy": (haproxy_label, start_haproxy),
+    **({"envoy": (envoy_label, start_envoy)} if ENVOY else {})}
+
+
+def start_peer(name: str, protocol: str, caller: Any, destinations: list[Any], services: int) -> Case:
+    label, start = PEERS[name]
     ports = [next(PORTS) for _ in range(services)]
-    inbound = [Route(port, [("127.0.0.1", APPLICATION_PORT)], "http/1.1", True) for port in ports]
-    outbound = [Route(port, [(host.address, port) for host in destinations], "http/1.1", False)
+    inbound = [Route(port, [("127.0.0.1", APPLICATION_PORTS[protocol])], protocol, True) for port in ports]
+    outbound = [Route(port, [(host.address, port) for host in destinations], protocol, False)
                 for port in ports]
     processes = [process for host in destinations for process in start(host, inbound)]
     addresses = ",".join(f"127.0.0.1:{port}" for port in ports)
-    return Case(name, addresses, 0, processes + start(caller, outbound), caller)
-
-
-def start_peers(caller: Any, destinations: list[Any], services: int) -> list[Case]:
-    peers: list[tuple[str, Starter]] = [(nginx_label(), start_nginx), (haproxy_label(), start_haproxy)]
-    if ENVOY:
-        peers.append((envoy_label(), start_envoy))
-    return [start_peer(name, start, caller, destinations, services) for name, start in peers]
+    return Case(label(), addresses, 0, processes + start(caller, outbound), caller)

@@ -1,6 +1,7 @@
 """Compares two builds: the CPU cost of the proxy, the API and TLS, the proxy's latency, and idle daemons.
 
-Both meshes run for the whole time and take turns under load. Needs tests/e2e on PYTHONPATH.
+Both meshes run for the whole time. They take turns under loads that saturate the machine.
+Needs tests/e2e on PYTHONPATH.
 """
 import re
 import subprocess
@@ -9,20 +10,28 @@ from typing import Any
 
 from by_request import sites, through
 from cases import Case, get
-from comparison import (ADDED_P50, CPU, CPU_PER_GB, P99, Paths, Row, arguments, figure, http1, http2, measure,
-                        report, rows_of, with_quartiles)
+from comparison import (ADDED_P50, CPU, CPU_PER_GB, P99, WAKE_UPS, Paths, Row, arguments, figure, http1,
+                        http2, measure, report, rows_of, with_quartiles)
 from counts import KERNEL_EVENTS
+from harness import wait_until
 from hosts import Network
 from large_catalog import cpu_seconds
+from peers import Nginx
+from simultaneous import Paced
 from table import print_table
 
 BASELINE = "Baseline"
+DIRECT_PORT = 8090
 HANDSHAKE_ROUNDS = 7
 SETTLING_SECONDS, IDLE_SECONDS = 15, 60
 
 
 def proxy_rows(build: str, new: Any, old: Any) -> list[Row]:
-    direct = Case("Direct", new[1].host.address, 8080, client=new[0].host)
+    # Requests to the application of one mesh would keep its caches warm, and favor that mesh.
+    Nginx(new[1].host, DIRECT_PORT, {"small": 1024}, "nginx-direct")
+    direct = Case("Direct", new[1].host.address, DIRECT_PORT, client=new[0].host)
+    url = f"http://{direct.address}:{direct.port}/small"
+    wait_until("nginx responds", lambda: new[0].curl(url, check=False)[0] == 0, 20)
     tcp, http, multiplexed = (Paths(through(new[0], new[1], service),
                                     [through(old[0], old[1], service, BASELINE)], direct)
                               for service in ("opaque", "site", "site2"))
@@ -31,8 +40,8 @@ def proxy_rows(build: str, new: Any, old: Any) -> list[Row]:
         rows += rows_of(f"{name}, 64 connections", paths, http1(build, small, 64, 0.25), CPU, P99)
         rows += rows_of(f"{name}, 1 connection", paths, http1(build, small, 1, 0.25), ADDED_P50, P99)
         # With 100 requests or fewer, p99 would be the first request on the connection.
-        rows += rows_of(f"{name}, 200 requests/s", paths, http1(build, small, 1, 2.5, "--rate", 200),
-                        ADDED_P50, P99, CPU)
+        light = Paced(build, small, connections=1, rate=200, seconds=2.5)
+        rows += rows_of(f"{name}, 200 requests/s", paths, light, ADDED_P50, P99, CPU, WAKE_UPS)
     return [*rows, Row("HTTP/2, 64 streams", multiplexed, http2("/small", 6000), CPU),
             Row("TCP, new connections", tcp, http1(build, small, 8, 0.25, "--close"), CPU),
             Row("TCP download", tcp, http1(build, get("/big"), 1, 0.25), CPU_PER_GB)]

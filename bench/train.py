@@ -11,9 +11,10 @@ import gateway
 from by_request import grpc_options, sites
 from harness import expect, wait_until
 from hosts import Network
-from real_host import HOSTS, RealHost
+from real_host import HOSTS, WORKLOADS, RealHost
 
 BROWSER = [f"--header={header}" for header in gateway.BROWSER_HEADERS]
+REAL_HOST_SECONDS = {"get": 16, "post": 8, "grpc": 8}
 
 
 def send(host: Any, url: str, requests: int, *options: str) -> None:
@@ -41,6 +42,8 @@ def train_mesh(build: str) -> None:
                     send(client.host, http2 + "/small", 1000 * share, streams, *headers)
                 send(client.host, http2 + "/bench.Echo/Call", 2000 * share, streams,
                      *grpc_options(client.host))
+                send(client.host, http1 + "/orders", 500 * share, *connections,
+                     "--data", client.host.path("message"))
             for url in (tcp, http1):
                 send(client.host, url + "/big", 1, "--h1")
                 send(client.host, url + "/small", 200, "--h1", "--clients=200", "--rate=2",
@@ -54,8 +57,11 @@ def train_mesh(build: str) -> None:
 def train_real_host(build: str) -> None:
     with Network("train", HOSTS) as network:
         site = RealHost(network, build)
-        for load in (site.skewed(1000, 20), site.saturated()):
-            load(site.mesh)
+        for name, seconds in REAL_HOST_SECONDS.items():
+            workload = WORKLOADS[name]
+            result = site.skewed(workload, 1000, seconds)(site.cases[workload.protocol])
+            expect(result["requests"] and not result["failures"], f"{workload.name}: {result}")
+        site.saturated()(site.mesh)
         stop(*site.mesh.daemons, site.server.daemon)
 
 
