@@ -49,7 +49,7 @@ net_lib = static_library('net',
   'rpc/rpc.cc', 'rpc/rpc_dial.cc', 'rpc/rpc_grpc.cc', 'rpc/rpc_half.cc', 'rpc/rpc_http2_channel.cc', 'rpc/rpc_http2_listener.cc', 'rpc/rpc_local.cc',
   'rpc/rpc_metrics.cc', 'rpc/rpc_redial.cc', 'rpc/rpc_tls.cc',
   'loop/send_batch.cc', 'loop/signal.cc', 'socket/socket_access.cc', 'socket/unix_listener.cc', 'host/sender_records.cc', 'host/socket_owner.cc', 'socket/sockets.cc', 'socket/stream.cc', 'socket/stream_share.cc', 'socket/silence_watch.cc', 'socket/tcp_limits.cc',
-  'socket/tcp_path.cc', 'socket/packet_socket.cc', 'loop/timer.cc', 'loop/work_queue.cc', 'loop/worker_pool.cc', 'socket/udp.cc', 'socket/wildcard_udp.cc', 'socket/flow_socket.cc', 'url.cc',
+  'socket/tcp_path.cc', 'socket/packet_socket.cc', 'loop/sweep.cc', 'loop/timer.cc', 'loop/timer_wheel.cc', 'loop/work_queue.cc', 'loop/worker_pool.cc', 'socket/udp.cc', 'socket/wildcard_udp.cc', 'socket/flow_socket.cc', 'url.cc',
   'http/redirect.cc',
   'oidc/discovery.cc', 'oidc/fetch.cc', 'oidc/id_token.cc', 'oidc/requests.cc', 'oidc/responses.cc',
   kwargs: net_kwargs)

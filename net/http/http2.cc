@@ -252,7 +252,7 @@ class ClientSession final : public HttpClientSession, Http2SessionObserver {
   [[nodiscard]] std::size_t streams() const override { return session_.streams(); }
   [[nodiscard]] Http2Load load() const override { return session_.load(bulk_->streams != 0); }
   [[nodiscard]] bool poll_congestion() override { return session_.poll_congestion(); }
-  void wake() override { session_.wake(); }
+  void wake(Http2Wake how) override { session_.wake(how); }
   [[nodiscard]] std::size_t peer_workers() const override { return session_.peer_workers(); }
   [[nodiscard]] int descriptor() const override { return session_.descriptor(); }
   void close(Error why) override { session_.close(std::move(why)); }

@@ -340,10 +340,11 @@ std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest&& head, bo
   Kept* const free = waiting.empty() ? free_one(!head.upgrade.empty(), sharing) : nullptr;
   if (free != nullptr && sharing == Sharing::Any) return ask(*free, std::move(head), ends, observer);
   if (Kept* const parked = free == nullptr ? find_open(Http2Load::Parked) : nullptr) {
-    parked->session->wake();
+    parked->session->wake(Http2Wake::Request);
     // A firewall may have forgotten the connection, so any other request waits until the server has responded.
     if (is_safe_request(head, ends)) return ask(*parked, std::move(head), ends, observer);
   }
+  if (Kept* const waking = free == nullptr ? find_open(Http2Load::Waking) : nullptr) waking->session->wake(Http2Wake::Ping);
   const MonoTime now = loop.now();
   auto made = std::make_shared<Waiting>(Waiting{.head = std::move(head), .ends = ends, .observer = &observer, .since = now, .until = now + options.wait_time_max, .sharing = sharing});
   if (free != nullptr) {

@@ -196,7 +196,7 @@ class HttpClientSession {
   // As Http2Session has them.
   [[nodiscard]] virtual Http2Load load() const { return Http2Load::Clear; }
   [[nodiscard]] virtual bool poll_congestion() { return false; }
-  virtual void wake() {}
+  virtual void wake(Http2Wake /*how*/) {}
   [[nodiscard]] virtual std::size_t peer_workers() const { return 1; }
   [[nodiscard]] virtual int descriptor() const { return -1; }  // HTTP/2: its socket, if it is open
   // Streams are reset with this reason, then on_closed, both from the loop's next turn.

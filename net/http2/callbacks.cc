@@ -98,6 +98,7 @@ int on_untidy_header(nghttp2_session* session, const nghttp2_frame* frame, const
 
 int on_remote_end(Http2Core& core, const Http2StatePtr& state) {
   state->remote_ended = true;
+  core.heartbeats.on_message_end();
   if (state->observer != nullptr) state->observer->on_end();
   return go_on(core);
 }
@@ -322,6 +323,7 @@ int on_frame_send(nghttp2_session*, const nghttp2_frame* frame, void* user) {
   if (frame->hd.type == NGHTTP2_HEADERS) core.flood.on_headers_sent();
   const bool body = frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA;
   if (body) core.held_pings.on_output(core.loop.turn_began());
+  if (body) core.heartbeats.on_output(core.loop.turn_began());
   if (body && core.options.forwards_pings) core.acknowledge_pings();
   if (!body || (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) == 0) return 0;
   const Http2StatePtr state = core.find(frame->hd.stream_id);

@@ -22,7 +22,7 @@
 #include "net/http2/session.h"
 #include "net/http2/stream_state.h"
 #include "net/http2/write_pacer.h"
-#include "net/loop/timer.h"
+#include "net/loop/sweep.h"
 #include "net/socket/tcp_path.h"
 
 struct nghttp2_session;
@@ -113,10 +113,10 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   void check_silence(MonoTime now);
   [[nodiscard]] Error silence_error(MonoTime now) const;
   void report_silence();
-  void send_heartbeat();
+  void send_heartbeat_if_due(std::size_t input_bytes, std::size_t streams_before);
   void check_parking(MonoTime now);
   void unpark();
-  void wake();
+  void wake(Http2Wake how);
   [[nodiscard]] MonoTime idle_deadline() const;
   void on_ping(const PingPayload& payload);
   void acknowledge_pings();
@@ -159,8 +159,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   ResetBudget resets{options.reset_limit};
   PacketLoss packet_loss;
 
-  Timer timer;
-  MonoTime postpone_at{};            // the timer is not postponed again before this
+  SweptTimer timer;
   MonoTime next_decline = kNever;    // not after any stream's decline_at
   std::optional<Error> failure;      // why nghttp2 is ending the session
   std::string peer_reason;           // of its GOAWAY

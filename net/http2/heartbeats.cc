@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <utility>
 
 namespace mesh::net {
 namespace {
@@ -9,6 +10,7 @@ namespace {
 constexpr Duration kRoundTripMax = seconds(1);
 constexpr Duration kSlowPathDelay = milliseconds(10);
 constexpr Duration kRelayQueueDelay = milliseconds(100);  // beyond twice the round trip
+constexpr Duration kRelayQueueMemory = seconds(5);
 
 // The payload of the ping. The peer returns it unchanged.
 struct Heartbeat {
@@ -23,6 +25,17 @@ std::uint32_t wrapped_micros(MonoTime time) {
 }
 
 }  // namespace
+
+bool Heartbeats::on_input(Input input, MonoTime now, Duration interval) {
+  if (std::exchange(message_ended_, false) && input.streams <= 1) return false;  // nothing waits behind it
+  input_bytes_ += input.bytes;
+  if (now < next_) return false;
+  if (sent_bulk_ || unanswered_ != 0) return true;
+  if (input.bytes < kBulkInputBytes) return false;
+  if (input.streams != 1) return true;  // without a stream, it is the rest of a cancelled transfer
+  // A small response can come in several pieces, but the peer has then just received the request.
+  return input_bytes_ >= kTransferBytes || now >= output_at_ + interval / 4;
+}
 
 PingPayload Heartbeats::start(MonoTime now, Duration interval, bool unloaded) {
   sent_bulk_ = false;
@@ -48,6 +61,7 @@ void Heartbeats::on_settings_acknowledged(MonoTime now) {
 bool Heartbeats::is_path_slow(MonoTime now) const { return delay(now) > kSlowPathDelay; }
 
 bool Heartbeats::is_path_queued(MonoTime now) const {
+  if (unanswered_ == 0 && now >= sent_at_ + kRelayQueueMemory) return false;  // from an earlier transfer
   return delay(now) > 2 * shortest_round_trip_ + kRelayQueueDelay;
 }
 

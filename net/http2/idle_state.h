@@ -10,6 +10,7 @@
 #include "base/time.h"
 #include "net/http2/parking.h"
 #include "net/http2/session.h"
+#include "net/loop/timer_wheel.h"
 
 namespace mesh::net {
 
@@ -17,8 +18,9 @@ class IdleState {
  public:
   enum class Action : std::uint8_t {
     None,
-    Trim,   // this connection now counts against the budget, so close those that are surplus
-    Close,  // the peer has not responded to the wake-up ping
+    SendPing,  // the request that woke the connection has no response yet
+    Trim,      // this connection now counts against the budget, so close those that are surplus
+    Close,     // the peer has not responded to the wake-up ping
   };
 
   explicit IdleState(MonoTime now) : since_(now) {}
@@ -41,7 +43,9 @@ class IdleState {
     return since_ + std::max(options.idle_time_max, parked_ ? options.parking->idle_time_max : Duration());
   }
 
-  [[nodiscard]] MonoTime parks_at(const Http2Parking& parking) const { return since_ + parking.after; }
+  [[nodiscard]] MonoTime parks_at(const Http2Parking& parking) const {
+    return sweep_time(since_, parking.after);
+  }
   [[nodiscard]] bool can_park(const Http2Parking& parking, MonoTime now) const;
   // Lists `connection` in `parking`. REQUIRES can_park().
   void park(Http2Parking& parking, Http2Core* connection, MonoTime now);
@@ -51,20 +55,26 @@ class IdleState {
   // Whether the budget is exceeded and this connection's grace period has passed. REQUIRES is_parked().
   [[nodiscard]] bool is_surplus(const Http2Parking& parking, MonoTime now) const;
 
-  // A ping has been sent to check the parked connection.
-  void on_wake_ping(const Http2Parking& parking, Duration round_trip, MonoTime now);
+  // Starts to check the parked connection. A prompt response to a request makes the ping unnecessary.
+  void on_wake(const Http2Parking& parking, Duration round_trip, MonoTime now);
+  // True if the connection is waking and its ping has yet to be sent, which the caller must then do.
+  [[nodiscard]] bool take_wake_ping(MonoTime now);
   // True if the input completes a wake-up.
-  [[nodiscard]] bool on_input() { return std::exchange(wake_deadline_, kNever) != kNever; }
+  [[nodiscard]] bool on_input() {
+    ping_at_ = kNever;
+    return std::exchange(wake_deadline_, kNever) != kNever;
+  }
   [[nodiscard]] bool is_waking() const { return wake_deadline_ != kNever; }
 
-  [[nodiscard]] MonoTime deadline() const { return std::min(wake_deadline_, trim_at_); }
+  [[nodiscard]] MonoTime deadline() const { return std::min({ping_at_, wake_deadline_, trim_at_}); }
   [[nodiscard]] Action on_timer(MonoTime now);
 
  private:
   MonoTime since_;
   std::list<Http2Core*>::iterator position_{};  // in Http2Parking::parked, while parked
-  MonoTime parked_at_{};
+  MonoTime grace_ends_{};
   MonoTime trim_at_ = kNever;
+  MonoTime ping_at_ = kNever;
   MonoTime wake_deadline_ = kNever;
   bool delivered_ = false;
   bool parked_ = false;

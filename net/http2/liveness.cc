@@ -1,6 +1,8 @@
 // Applies the decisions of Keepalive, Heartbeats, IdleState, HeldPings and SentProbes.
 #include <nghttp2/nghttp2.h>
 
+#include <algorithm>
+
 #include "net/http2/core.h"
 #include "net/loop/loop.h"
 
@@ -58,9 +60,12 @@ void Http2Core::report_silence() {
       state->observer->on_silence();
 }
 
-void Http2Core::send_heartbeat() {
-  const PingPayload payload = heartbeats.start(keepalive.last_received(), options.keepalive_interval / 2,
-                                               !windows.has_enlarged_windows());
+void Http2Core::send_heartbeat_if_due(std::size_t input_bytes, std::size_t streams_before) {
+  const Heartbeats::Input input{.bytes = input_bytes, .streams = std::max(streams_before, states.size())};
+  const MonoTime now = keepalive.last_received();
+  const Duration interval = options.keepalive_interval / 2;
+  if (!heartbeats.on_input(input, now, interval)) return;
+  const PingPayload payload = heartbeats.start(now, interval, !windows.has_enlarged_windows());
   nghttp2_submit_ping(nghttp2, NGHTTP2_FLAG_NONE, payload.data());
 }
 
@@ -70,6 +75,9 @@ void Http2Core::check_parking(MonoTime now) {
   Http2Parking& parking = *options.parking;
   switch (idle.on_timer(now)) {
     case IdleState::Action::None:
+      break;
+    case IdleState::Action::SendPing:
+      wake(Http2Wake::Ping);
       break;
     case IdleState::Action::Trim:
       while (!parking.parked.empty() && parking.parked.front()->idle.is_surplus(parking, now))
@@ -95,12 +103,15 @@ void Http2Core::unpark() {
   arm_timer();
 }
 
-void Http2Core::wake() {
-  if (!idle.is_parked()) return;
-  idle.on_wake_ping(*options.parking, heartbeats.round_trip(), loop.now());
-  unpark();
+void Http2Core::wake(Http2Wake how) {
+  if (idle.is_parked()) {
+    idle.on_wake(*options.parking, heartbeats.round_trip(), loop.now());
+    unpark();
+  }
+  if (how == Http2Wake::Request || !idle.take_wake_ping(loop.now())) return;
   nghttp2_submit_ping(nghttp2, NGHTTP2_FLAG_NONE, nullptr);
   schedule_flush();
+  arm_timer();
 }
 
 MonoTime Http2Core::idle_deadline() const {

@@ -13,7 +13,7 @@ struct Http2Core;
 
 struct Http2Parking {
   std::size_t connections_max = 0;  // of those that have been parked for `grace`; the oldest ones are closed
-  Duration after = seconds(5);      // without a stream; pings would need as long to notice silence
+  Duration after = seconds(5);      // without a stream, rounded down; pings need as long to notice silence
   Duration grace = seconds(55);
   Duration idle_time_max = minutes(50);       // raises Http2Options::idle_time_max; below that of a server
   Duration wake_timeout = milliseconds(500);  // plus two round trips

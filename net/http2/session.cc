@@ -18,7 +18,6 @@ namespace {
 constexpr Duration kDeclineDelay = seconds(2);          // for a client to read an error and stop its upload
 constexpr std::uint32_t kHeadsPerNameRefresh = 32;        // the HPACK table holds about 60 headers
 constexpr std::int32_t kUsableWindowBytes = 16 * 1024;
-constexpr Duration kPostponeInterval = milliseconds(100);
 
 }  // namespace
 
@@ -74,6 +73,7 @@ void Http2Core::on_data(ByteView data) {
   options.received_bytes.add(data.size());
   if (options.relayed_window_bytes_max != 0) windows.on_relayed_input(data.size(), now);
   probes.on_input();
+  const std::size_t streams_before = states.size();
   ++depth;
   const auto taken = nghttp2_session_mem_recv(nghttp2, reinterpret_cast<const std::uint8_t*>(data.data()), data.size());
   --depth;
@@ -81,7 +81,7 @@ void Http2Core::on_data(ByteView data) {
   if (!over && (keepalive.end_silence() || woke) && observer != nullptr) observer->on_silence(false);
   if (over) return;
   if (headers_deadline() != kNever) arm_timer();
-  if (options.paced && heartbeats.is_due(data.size(), keepalive.last_received())) send_heartbeat();
+  if (options.paced) send_heartbeat_if_due(data.size(), streams_before);
   const bool piles_up = FloodLimit::piles_up(nghttp2_session_get_outbound_queue_size(nghttp2), states.size());
   if (taken >= 0 && !piles_up) return schedule_flush_if_needed();
   if (piles_up || taken == NGHTTP2_ERR_FLOODED || taken == NGHTTP2_ERR_TOO_MANY_SETTINGS)
@@ -217,7 +217,10 @@ void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
   state->queue.clear();
   release_held(*state, state->held);
   if (states.empty()) {
-    idle.on_idle(loop.now());
+    const MonoTime now = loop.now();
+    idle.on_idle(now);
+    heartbeats.on_idle();
+    if (role == Http2Session::Role::Client && state->head_received) heartbeats.on_last_response(now);
     if (options.idle_time_max != Duration::zero()) arm_timer();
   }
   if (options.reset_limit != Http2ResetLimit::None) {
@@ -429,12 +432,6 @@ void Http2Core::arm_timer() {
   MonoTime next = std::min({drain.next_deadline(), next_decline, settings_deadline(), headers_deadline()});
   if (drain.is_lingering()) return timer.start_at(next);
   next = std::min({next, silence_deadline(), probes.deadline(), windows.idle_check_at(), idle_deadline(), idle.deadline()});
-  if (next == timer.deadline()) return;
-  // Each request and its response would move the timer back and forth. If it fires early, on_timer() arms it again.
-  if (next > timer.deadline()) {
-    if (loop.turn_began() < postpone_at) return;
-    postpone_at = loop.turn_began() + kPostponeInterval;
-  }
   timer.start_at(next);
 }
 
@@ -607,6 +604,7 @@ std::unique_ptr<Http2Stream> Http2Session::request(Http2HeaderList head, Http2St
     core_->shut_down(kNever);
     return std::make_unique<Http2Stream>(std::move(state));
   }
+  if (core_->states.empty()) core_->heartbeats.on_first_request(core_->loop.turn_began());
   auto state = core_->add(id);
   state->observer = &observer;
   state->head_sent = true;
@@ -638,7 +636,7 @@ bool Http2Session::takes_extended_connect() const {
 
 void Http2Session::shut_down(MonoTime deadline) { core_->shut_down(deadline); }
 void Http2Session::close(Error why) { core_->close_later(std::move(why)); }
-void Http2Session::wake() { core_->wake(); }
+void Http2Session::wake(Http2Wake how) { core_->wake(how); }
 std::size_t Http2Session::peer_workers() const { return core_->peer.workers(); }
 
 Http2Load Http2Session::load(bool has_bulk) const {

@@ -240,6 +240,12 @@ enum class Http2Load : std::uint8_t {
   Parked,
 };
 
+// How a parked connection is checked.
+enum class Http2Wake : std::uint8_t {
+  Ping,
+  Request,  // one follows immediately; the ping is sent only if its response is slow
+};
+
 class Http2Session {
  public:
   enum class Role : std::uint8_t { Client, Server };
@@ -273,8 +279,8 @@ class Http2Session {
   // Now: every stream is reset with this reason, then on_closed, both from the loop's next turn.
   void close(Error why);
 
-  // Client: checks a parked connection with a ping. It closes unless the peer responds promptly.
-  void wake();
+  // Client: checks a parked connection, which closes unless the peer responds promptly. Ping also hastens a check by Request.
+  void wake(Http2Wake how);
   // The server's Http2Options::workers.
   [[nodiscard]] std::size_t peer_workers() const;
 

@@ -14,6 +14,7 @@
 #include "base/os/resources.h"
 #include "base/os/thread.h"
 #include "net/loop/send_batch.h"
+#include "net/loop/sweep.h"
 #include "net/loop/timer.h"
 
 namespace mesh::net {
@@ -158,6 +159,7 @@ Loop::~Loop() {
     deferred_.clear();
     dropped.clear();
   }
+  sweep_.reset();
   Handles& h = *handles_;
   for (uv_handle_t* own : {reinterpret_cast<uv_handle_t*>(&h.posted), reinterpret_cast<uv_handle_t*>(&h.before_wait),
                            reinterpret_cast<uv_handle_t*>(&h.after_wait), reinterpret_cast<uv_handle_t*>(&h.busy)})

@@ -34,6 +34,7 @@ namespace mesh::net {
 
 class Mailslot;
 class SendBatch;
+class Sweep;
 
 // How other threads reach a loop that may be gone by then. Copies are cheap; any thread.
 class LoopRef {
@@ -110,6 +111,7 @@ class Loop {
   [[nodiscard]] uv_loop_s* raw();
   [[nodiscard]] char* read_buffer();
   [[nodiscard]] SendBatch* send_batch() { return send_batch_.get(); }  // null: there is none
+  [[nodiscard]] Sweep& sweep();                                        // created on first use
   // What is read is written elsewhere. With the heads and tags of TLS it still fits into one offloaded packet, 64 KiB rounded down to whole
   // segments, also of jumbo frames (7 x 8,948); a rest behind that would take the way through the kernel a second time.
   static constexpr std::size_t kReadBufferBytes = 62'500;
@@ -146,6 +148,7 @@ class Loop {
   UniqueFunction<bool()>* until_ = nullptr;  // inside run_until
   std::unique_ptr<char[]> read_buffer_;
   std::unique_ptr<SendBatch> send_batch_;
+  std::unique_ptr<Sweep> sweep_;
   std::uint64_t turn_ = 1;
   MonoTime turn_began_{};  // none yet
   Duration busy_poll_{};

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "net/loop/loop.h"
 #include "net/socket/tcp_limits.h"
 
 namespace mesh::net {
@@ -25,8 +26,9 @@ bool SilenceJudge::is_lost(const SilenceSample& sample, Duration limit) {
 }
 
 SilenceWatch::SilenceWatch(Loop& loop, int socket, UniqueFunction<void(Outcome)> on_done)
-    : socket_(socket), on_done_(std::move(on_done)), timer_(loop, [this] { sample(); }) {
-  timer_.start_after(sample_interval(keepalive_idle_time() + silence_timeout()));
+    : loop_(loop), socket_(socket), on_done_(std::move(on_done)), timer_(loop, [this] { sample(); }) {
+  // The first sample is nearly always the last.
+  timer_.start_at(sweep_time(loop.now(), sample_interval(keepalive_idle_time() + silence_timeout())));
 }
 
 // The kernel discards the output of a closed socket as soon as its probes reach the maximum backoff.
@@ -44,7 +46,7 @@ void SilenceWatch::sample() {
     return finish(Outcome::Delivered);
   // A healthy connection is quiet until its first keepalive probe, so that time does not count.
   const Duration limit = seconds(tcp_option(socket_, TCP_KEEPIDLE)) + silence_timeout();
-  timer_.start_after(sample_interval(limit));
+  timer_.start_at(loop_.now() + sample_interval(limit));
   if (tcp_option(socket_, TCP_USER_TIMEOUT) != 0)
     return uncap_backoff();  // the service's own timeout applies
   if (uncapped_backoff_ms_ == 0) {

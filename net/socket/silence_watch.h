@@ -9,7 +9,7 @@
 
 #include "base/function.h"
 #include "base/time.h"
-#include "net/loop/timer.h"
+#include "net/loop/sweep.h"
 
 namespace mesh::net {
 
@@ -49,11 +49,12 @@ class SilenceWatch {
   void uncap_backoff();
   void finish(Outcome outcome);
 
+  Loop& loop_;
   const int socket_;
   int uncapped_backoff_ms_ = 0;  // the socket's own maximum, once it has been replaced
   SilenceJudge judge_;
   UniqueFunction<void(Outcome)> on_done_;
-  Timer timer_;
+  SweptTimer timer_;
 };
 
 }  // namespace mesh::net

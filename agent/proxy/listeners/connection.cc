@@ -13,6 +13,7 @@
 #include "base/telemetry/log.h"
 #include "net/http1/message.h"
 #include "net/ip_network.h"
+#include "net/loop/timer_wheel.h"
 #include "net/socket/tcp_limits.h"
 
 namespace mesh::proxy {
@@ -221,7 +222,7 @@ Duration Connection::visit(MonoTime now) {
     cut(std::move(*excess));
     return {};
   }
-  if (http_) return rest_if_silent();
+  if (http_) return net::sweep_time(now, rest_if_silent()) - now;
   end_rest();
   return {};
 }

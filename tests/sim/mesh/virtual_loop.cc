@@ -5,6 +5,7 @@
 
 #include "base/check.h"
 #include "base/os/thread.h"
+#include "net/loop/sweep.h"
 #include "net/loop/timer.h"
 
 namespace mesh::sim {

@@ -10,7 +10,7 @@ namespace {
 using Ending = Reply::Ending;
 
 constexpr Duration kFirstBackoff = milliseconds(25);
-constexpr Duration kParkingTime = seconds(5);  // a GET on a parked connection may arrive twice
+constexpr Duration kParkingTime = seconds(4);  // a GET on a parked connection may arrive twice
 
 // When the attempt ceased to wait for a response.
 Time wait_ended(const Arrival& arrival) {

@@ -19,6 +19,7 @@ struct Parking {
   [[nodiscard]] HttpPoolOptions options() const {
     HttpPoolOptions with = played_options();
     with.http2.parking = parking;
+    with.http2.paced = true;
     with.http2.idle_time_max = milliseconds(20);
     return with;
   }
@@ -76,6 +77,28 @@ TEST_CASE("a parked connection takes a GET at once, and other requests when the 
   EXPECT_EQ(client.played.requests_on(0), requests + 1);
   EXPECT(client.played.dials.empty());
   EXPECT(client.parking->parked.empty());
+}
+
+TEST_CASE("a GET with a small response wakes a parked connection without any ping") {
+  Parking client;
+  MemoryStream& server = client.park();
+  const HttpRecord& get = client.get();
+  server.feed(frame(kHeaders, kEndHeaders, 3, literal(":status", "200")) +
+              frame(kData, 0, 3, Bytes(1500, 'x')));
+  server.feed(frame(kData, kEnd, 3, Bytes(1500, 'x')));
+  settle(client.played.loop);
+  EXPECT(get.ended);
+  EXPECT_EQ(client.sent(kPing), 0);
+}
+
+TEST_CASE("a parked connection is pinged if the response to its GET is slow") {
+  Parking client(nullptr, milliseconds(50));
+  client.park();
+  const HttpRecord& get = client.get();
+  REQUIRE(wait_for(client.played.loop, [&] { return client.gone; }));
+  EXPECT_EQ(client.sent(kPing), 1);
+  REQUIRE(get.reset.has_value());
+  EXPECT(get.reset->again == HttpReset::Again::Here);
 }
 
 TEST_CASE("a parked connection that turns out dead costs no request") {

@@ -10,19 +10,69 @@ void exchange_one(Heartbeats& heartbeats, MonoTime now, Duration delay, bool unl
   heartbeats.on_acknowledged(heartbeats.start(now, seconds(1), unloaded), now + delay);
 }
 
+bool is_due(Heartbeats& heartbeats, std::size_t bytes, std::size_t streams, Duration after = {}) {
+  return heartbeats.on_input({.bytes = bytes, .streams = streams}, kStart + after, seconds(1));
+}
+
 TEST_CASE("heartbeats: only a busy connection sends them, once per interval") {
   Heartbeats heartbeats(kStart);
-  EXPECT_FALSE(heartbeats.is_due(1023, kStart));
-  EXPECT(heartbeats.is_due(1024, kStart));
+  EXPECT_FALSE(is_due(heartbeats, 1023, 1));
+  EXPECT(is_due(heartbeats, 1024, 1));
   heartbeats.on_bulk_output();
-  EXPECT(heartbeats.is_due(1, kStart));
+  EXPECT(is_due(heartbeats, 1, 1));
   const PingPayload ping = heartbeats.start(kStart, seconds(1), true);
   EXPECT(Heartbeats::is_heartbeat(ping));
   EXPECT_FALSE(Heartbeats::is_heartbeat({}));
-  EXPECT_FALSE(heartbeats.is_due(1024, kStart + milliseconds(999)));
-  EXPECT(heartbeats.is_due(1, kStart + seconds(1)));
+  EXPECT_FALSE(is_due(heartbeats, 1024, 1, milliseconds(999)));
+  EXPECT(is_due(heartbeats, 1, 1, seconds(1)));
   heartbeats.on_acknowledged(ping, kStart + seconds(1));
-  EXPECT_FALSE(heartbeats.is_due(1, kStart + seconds(1)));
+  EXPECT_FALSE(is_due(heartbeats, 1, 1, seconds(1)));
+}
+
+TEST_CASE("heartbeats: the end of a message causes none, unless others may wait behind it") {
+  Heartbeats heartbeats(kStart);
+  heartbeats.on_bulk_output();
+  heartbeats.on_message_end();
+  EXPECT_FALSE(is_due(heartbeats, 60'000, 1));
+  heartbeats.on_idle();
+  EXPECT_FALSE(is_due(heartbeats, 1, 1));
+  heartbeats.on_output(kStart);
+  heartbeats.on_message_end();
+  EXPECT(is_due(heartbeats, 1500, 2));
+}
+
+TEST_CASE("heartbeats: a response in pieces is a transfer once it is large or slow") {
+  Heartbeats heartbeats(kStart);
+  heartbeats.on_output(kStart);
+  EXPECT_FALSE(is_due(heartbeats, 8192, 1, milliseconds(249)));
+  SUBCASE("large") { EXPECT(is_due(heartbeats, 8192, 1, milliseconds(249))); }
+  SUBCASE("slow") { EXPECT(is_due(heartbeats, 1024, 1, milliseconds(250))); }
+  SUBCASE("cancelled") {
+    heartbeats.on_idle();
+    EXPECT(is_due(heartbeats, 1024, 0, milliseconds(249)));
+  }
+  SUBCASE("the next response is counted separately") {
+    heartbeats.on_idle();
+    EXPECT_FALSE(is_due(heartbeats, 8192, 1, milliseconds(249)));
+  }
+}
+
+TEST_CASE("heartbeats: without any, a prompt response corrects a long round trip") {
+  Heartbeats heartbeats(kStart);
+  heartbeats.on_settings_acknowledged(kStart + milliseconds(300));
+  for (const Duration took : {milliseconds(2), milliseconds(90)}) {
+    heartbeats.on_first_request(kStart + seconds(1));
+    heartbeats.on_last_response(kStart + seconds(1) + took);
+    EXPECT(heartbeats.round_trip() == milliseconds(2));
+  }
+}
+
+TEST_CASE("heartbeats: the queue behind an earlier transfer is forgotten") {
+  Heartbeats heartbeats(kStart);
+  exchange_one(heartbeats, kStart, milliseconds(5), true);
+  exchange_one(heartbeats, kStart + seconds(1), seconds(1), false);
+  EXPECT(heartbeats.is_path_queued(kStart + seconds(6)));
+  EXPECT_FALSE(heartbeats.is_path_queued(kStart + seconds(7)));
 }
 
 TEST_CASE("heartbeats: a sample under load can only shorten the round trip") {

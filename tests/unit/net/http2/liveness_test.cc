@@ -41,6 +41,27 @@ TEST_CASE("http2: a silent peer is reported early, and loses its streams only at
   EXPECT((session.load(false) == Http2Load::Clear));
 }
 
+TEST_CASE("http2: between agents, only a transfer causes a heartbeat") {
+  RawPeer peer({.paced = true, .keepalive_interval = hours(1)});
+  const Bytes piece(2000, 'x');
+  peer.feed(frame(1, 4, 1, get()) + frame(0, 1, 1, piece));
+  StreamRecord& first = *peer.server.requests.back();
+  first.stream->respond(kOk, false);
+  first.stream->send_copy(Bytes(8000, 'x'));
+  first.stream->end();
+  settle(peer.loop);
+  peer.feed(frame(1, 4, 3, get()));
+  EXPECT_EQ(peer.sent(http2_frames::kPing), 0);
+  // The sender's own ping waits behind this, even if the receiver wants no more of it.
+  SUBCASE("an upload") {}
+  SUBCASE("a cancelled upload") {
+    peer.server.requests.back()->stream->reset(Http2Error::Cancel);
+    settle(peer.loop);
+  }
+  for (int n = 0; n < 9; ++n) peer.feed(frame(0, 0, 3, piece));
+  EXPECT_EQ(peer.sent(http2_frames::kPing), 1);
+}
+
 // A client's connection to its agent, that agent's to another, and the other's to an application.
 struct ProbeChain {
   explicit ProbeChain(Duration silence_timeout, Duration client_timeout = hours(1))
