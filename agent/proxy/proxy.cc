@@ -223,16 +223,21 @@ model::CanaryReport Proxy::take_canary_report() { return budgets_->canaries.take
 
 void Proxy::take_flows(const net::LoopRef& where, const std::function<void(FlowTally::Taken)>& take) const {
   for (const auto& worker : workers_) {
-    if (!worker->context().admission().flows().has_more() && open_connections() == 0) continue;
-    post(worker, [where, take](Worker& each) {
-      const WallTime now = wall_now();
+    Admission& admission = worker->context().admission();
+    const auto report = [take, open = admission.open_flows().collected()](FlowTally::Taken taken, std::optional<OpenFlows> listed) {
+      if (listed) *open = std::move(*listed);
+      open->append_to(taken, wall_now());
+      if (!taken.flows.empty() || taken.left_out != 0) take(std::move(taken));
+    };
+    if (!admission.flows().has_more() && !admission.open_flows().may_have_changed()) {  // the worker may sleep on
+      if (!admission.open_flows().collected()->empty()) (void)where.post([report] { report({}, {}); });
+      continue;
+    }
+    post(worker, [where, report](Worker& each) {
       FlowTally& tally = each.context().admission().flows();
-      FlowTally::Taken taken = tally.has_more() ? tally.take(now) : FlowTally::Taken();
-      OpenFlows open;
-      for (const Connection* connection : each.connections().all()) connection->add_open_flows(open);
-      open.append_to(taken, now);
-      if (taken.flows.empty() && taken.left_out == 0) return;
-      (void)where.post([take, all = std::move(taken)]() mutable { take(std::move(all)); });
+      FlowTally::Taken taken = tally.has_more() ? tally.take(wall_now()) : FlowTally::Taken();
+      OpenFlows open = each.context().admission().open_flows().list();
+      (void)where.post([report, all = std::move(taken), listed = std::move(open)]() mutable { report(std::move(all), std::move(listed)); });
     });
   }
 }

@@ -143,7 +143,7 @@ class Proxy {
   // Every worker's CallTally::take(). `done` runs on `where`, unless the workers stop first.
   void take_calls(const net::LoopRef& where, UniqueFunction<void(std::vector<model::PairCounts>)> done) const;
 
-  // Who called whom since the call before, from each worker that has seen somebody: `take` on `where`, later.
+  // Who called whom since the call before, from each worker that has seen somebody: `take` on `where`, later. Call it on that loop.
   void take_flows(const net::LoopRef& where, const std::function<void(FlowTally::Taken)>& take) const;
   // The parts of cluster-wide rate limits (cluster_rates.h). Any thread.
   [[nodiscard]] ClusterRates& cluster_rates();

@@ -10,6 +10,7 @@
 #include "agent/proxy/end_report.h"
 #include "agent/proxy/limits/budgets.h"
 #include "agent/proxy/telemetry/flow_tally.h"
+#include "agent/proxy/telemetry/open_flow_table.h"
 #include "agent/proxy/transport/peer.h"
 
 namespace mesh::proxy {
@@ -80,6 +81,7 @@ class Admission {
     if (instance != nullptr) flows_.count(source, instance->service, decision, request);
   }
   [[nodiscard]] FlowTally& flows() { return flows_; }
+  [[nodiscard]] OpenFlowTable& open_flows() { return open_flows_; }
 
   // Whether traffic that is already flowing must end.
   [[nodiscard]] static std::optional<EndReport> recheck(const model::Decision& latest);
@@ -97,6 +99,7 @@ class Admission {
   Limits limits_;
   Places pending_;  // by party
   FlowTally flows_;
+  OpenFlowTable open_flows_;
 };
 
 // The client address that another agent reported, with a loopback IP replaced by that agent's.

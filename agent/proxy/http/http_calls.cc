@@ -79,7 +79,17 @@ std::optional<net::HttpConnection> HttpCalls::release() {
 HttpCall& HttpCalls::add(std::unique_ptr<net::HttpStream> client, net::HttpRequest&& head, bool ends) {
   HttpCall& call = *calls_.emplace_back(std::make_unique<HttpCall>(*this, std::move(client), std::move(head), ends));
   call.set_slot(static_cast<std::uint32_t>(calls_.size() - 1));
+  if (!is_mirror() && !from_.is_exposed()) join_flow_table(worker_.admission().open_flows());
   return call;
+}
+
+// The requests that this host's policy has admitted.
+void HttpCalls::add_open_flows(OpenFlows& flows) const {
+  for (const auto& call : calls_) {
+    if (call->current().instance.empty() || (!call->awaits_response() && call->status() == 0)) continue;
+    const AdmissionState& state = call->stages().access.state;
+    flows.add(from_.source, call->service().text(), state.overrides_denials() && !state.audited(), {call->request().head.method_text, call->request().path});
+  }
 }
 
 std::vector<HttpCall*> HttpCalls::running() const {
@@ -203,6 +213,7 @@ void HttpCalls::learn(Duration took, MonoTime now) {
 void HttpCalls::stop(const EndReport& why) {
   on_end_ = nullptr;
   on_switched_ = nullptr;
+  leave_flow_table();
   session_.reset();
   publish_completed();
   for (auto& call : std::exchange(calls_, {})) {
@@ -233,6 +244,7 @@ void HttpCalls::recheck() {
 // ---- what became of it ----
 
 void HttpCalls::switched(const HttpCall& call, net::HttpConnection client, net::HttpConnection server, InstanceUse use, BreakerPlace place) {
+  leave_flow_table();
   publish_completed();
   record(call, {});
   Switched out{std::move(client), std::move(server), call.service(), call.current().instance, {call.request().head.method_text, std::string(call.request().head.path()), {}, std::string(call.request().head.query())}, {}, {}, std::move(use), std::move(place)};
@@ -367,6 +379,7 @@ void HttpCalls::finished(const HttpCall& call, const EndReport& report) {
   if (usual) publish_after_sends(std::move(calls_.back()), took);
   else worker_.loop().defer(recycled([destroyed_later = std::move(calls_.back())] {}));
   calls_.pop_back();
+  if (calls_.empty()) leave_flow_table();
   if (session_ != nullptr || !on_end_) return;
   OnEnd done = std::move(on_end_);
   done(report);

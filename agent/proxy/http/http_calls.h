@@ -25,7 +25,7 @@ namespace mesh::proxy {
 
 class WorkerContext;
 
-class HttpCalls final : net::HttpServerObserver {
+class HttpCalls final : net::HttpServerObserver, OpenFlowTable::Requests {
  public:
   using OnEnd = UniqueFunction<void(EndReport)>;
   // A request after which another protocol is spoken, and the connections on which it is.
@@ -58,7 +58,7 @@ class HttpCalls final : net::HttpServerObserver {
   HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net::ByteStream> client, Bytes early, std::shared_ptr<net::StreamShare> share, OnEnd on_end, OnSwitched on_switched);
   // Of no client's connection: for ask_once(), after whose end on_end is called.
   HttpCalls(WorkerContext& worker, HttpOrigin from, OnEnd on_end);
-  ~HttpCalls();
+  ~HttpCalls() override;
   HttpCalls(const HttpCalls&) = delete;
   HttpCalls& operator=(const HttpCalls&) = delete;
 
@@ -131,6 +131,7 @@ class HttpCalls final : net::HttpServerObserver {
   void on_request(std::unique_ptr<net::HttpStream> stream, net::HttpRequest head, bool ends) override;
   void on_malformed(ByteView input) override;
   void on_closed(const Status& why) override;
+  void add_open_flows(OpenFlows& flows) const override;
   void go_away();
   void follow_frontend();
   [[nodiscard]] bool limits_connections() const;  // the service does

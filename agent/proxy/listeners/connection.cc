@@ -6,12 +6,10 @@
 #include "agent/proxy/limits/ingress_client.h"
 #include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/listeners/handed_connection.h"
-#include "agent/proxy/telemetry/open_flows.h"
 #include "agent/proxy/transport/proxy_header.h"
 #include "agent/proxy/worker_context.h"
 #include "base/hash.h"
 #include "base/telemetry/log.h"
-#include "net/http1/message.h"
 #include "net/ip_network.h"
 #include "net/loop/timer_wheel.h"
 #include "net/socket/tcp_limits.h"
@@ -91,6 +89,7 @@ model::Decision Connection::decide(const std::string& id, const LocalInstance* i
   model::Decision decision = authorize_now();
   note_audit(decision);
   worker_.admission().count_flow(source_, instance, decision);
+  decision.allowed && instance != nullptr ? hold_flow(decision) : open_flow_.reset();
   if (decision.allowed && instance != nullptr)
     worker_.note_call({model::CallKind::Connection, instance->id, source_.text(), direction_ == Direction::Inbound ? peer_node_id() : std::string_view()});
   return decision;
@@ -112,6 +111,11 @@ void Connection::note_audit(const model::Decision& decision) {
            {"rule", decision.rule}, {"endpoint", instance_});
 }
 
+void Connection::hold_flow(const model::Decision& decision) {
+  const FlowRequest request = request_ ? FlowRequest{request_->method, request_->path} : FlowRequest{};
+  open_flow_.set(worker_.admission().open_flows(), source_, destination_.text(), decision.granted, request);
+}
+
 void Connection::recheck() {
   if (finished_) return;
   if (auto rejection = worker_.admission().recheck_export(source_, destination_)) return cut(std::move(*rejection));
@@ -121,6 +125,7 @@ void Connection::recheck() {
     const model::Decision decision = authorize_now();
     if (auto rejection = Admission::recheck(decision)) return cut(std::move(*rejection));
     note_audit(decision);
+    if (relay_ || open_flow_.is_set()) hold_flow(decision);  // a relay may come from the previous process
   }
   if (auto rejection = worker_.admission().recheck_instance(instance_, destination_)) return cut(std::move(*rejection));
   // The connection may be older than the limit, or come from the previous process.
@@ -204,6 +209,7 @@ void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteSt
         destination_ = std::move(switched.service);
         instance_ = std::move(switched.instance);
         request_ = std::make_unique<const AllowedRequest>(std::move(switched.request));
+        if (!instance_.empty()) hold_flow(authorize_now());
         if (switched.peer) peer_ = std::move(switched.peer);
         use_ = std::move(switched.use);
         upstream_place_ = std::move(switched.place);
@@ -476,29 +482,6 @@ model::LiveConnection Connection::live() const {
   return out;
 }
 
-void Connection::add_open_flows(OpenFlows& flows) const {
-  if (finished_ || resting_) return;
-  const auto is_granted = [](const AdmissionState& state) { return state.overrides_denials() && !state.audited(); };
-  const auto flow_request = [](std::string_view method, std::string_view path) {
-    return FlowRequest{net::method_of(method) == net::HttpMethod::Other ? model::kOtherMethod : method, path};
-  };
-  if (http_) {
-    if (http_->origin().is_exposed()) return;
-    for (const HttpCall* call : http_->running())
-      if (!call->current().instance.empty() && (call->awaits_response() || call->status() != 0))
-        flows.add(http_->origin().source, call->service().text(), is_granted(call->stages().access.state), flow_request(call->request().head.method_text, call->request().path));
-    return;
-  }
-  if (instance_.empty()) return;
-  if (relay_ && !request_) return flows.add(source_, destination_.text(), is_granted(admission_));
-  // Without a relay, it is a UDP tunnel, a dial or a rejection.
-  if (!relay_ && find_instance(*worker_.snapshot(), instance_) == nullptr) return;
-  const model::Decision decision = authorize_now();
-  if (!decision.allowed) return;
-  if (!request_) return flows.add(source_, destination_.text(), decision.granted);
-  flows.add(source_, destination_.text(), decision.granted, flow_request(request_->method, request_->path));
-}
-
 // A UDP tunnel is not a call: it stays open while idle, and its delivery notes each datagram.
 void Connection::add_open_calls(OpenCalls& calls) const {
   const bool at_gateway = direction_ == Direction::Outbound && from_elsewhere();
@@ -529,6 +512,7 @@ void Connection::cut(EndReport report) {
 void Connection::finish(EndReport report) {
   if (finished_) return;
   finished_ = true;
+  open_flow_.reset();
   inbound_slot_.reset();
   table_.rounds().leave(*this);
   if (http_) {

@@ -35,7 +35,6 @@ class ConnectionTable;
 class HttpCalls;
 class IngressClient;
 class OpenCalls;
-class OpenFlows;
 class WorkerContext;
 struct ConnectionState;
 struct HandedConnection;
@@ -79,8 +78,6 @@ class Connection : private Rounds::Visited {
   [[nodiscard]] const ServiceName& destination() const { return destination_; }
   [[nodiscard]] model::LiveConnection live() const;
   void add_open_calls(OpenCalls& calls) const;
-  // Adds what this host's policy has admitted and is still open.
-  void add_open_flows(OpenFlows& flows) const;
 
  protected:
   // Lets go of everything that could call back, but the relay. The streams are reset.
@@ -101,7 +98,10 @@ class Connection : private Rounds::Visited {
   // From here on recheck() holds the connection to policy: destination_ is the service, instance_ one of this node.
   [[nodiscard]] model::Decision decide(const std::string& id, const LocalInstance* instance);
   // An instance of another node is tried: policy is its node's.
-  void leave_local() { instance_.clear(); }
+  void leave_local() {
+    instance_.clear();
+    open_flow_.reset();
+  }
   // Counts the connection against the instance's limit, if it has one. A report is a rejection.
   [[nodiscard]] std::optional<EndReport> take_inbound_slot(const LocalInstance& instance);
   // The other agent's certificate was found good by this bundle, and is checked again from here on. A report: it does not
@@ -168,6 +168,7 @@ class Connection : private Rounds::Visited {
   void take_state(const ConnectionState& before, const net::Endpoint& client);
   void fill_state(ConnectionState& state) const;
   void note_audit(const model::Decision& decision);
+  void hold_flow(const model::Decision& decision);
   void log_end(const EndReport& report) const;
   void show_end(const EndReport& report) const;
   void log_refused(const EndReport& report) const;
@@ -178,6 +179,7 @@ class Connection : private Rounds::Visited {
   std::optional<Peer> peer_;  // none: no other agent (yet)
   std::unique_ptr<const AllowedRequest> request_;  // after which the two speak another protocol than HTTP; null: they never spoke it
   AdmissionState admission_;
+  OpenFlowTable::Hold open_flow_;  // while it is admitted to instance_
   bool finished_ = false;
   bool has_tcp_limits_ = false;
   std::uint8_t rest_doublings_ = 0;
