@@ -137,4 +137,7 @@
   M(ProxyFirstRetryFree, "proxy: a first retry bypasses the retry budget even if the instance is not ejected") \
   M(ProxyPendingSlotKept, "proxy: a request still counts as pending after it gets a connection") \
   M(ProxyBreakerSlotDropped, "proxy: a request releases its circuit breaker slot as soon as it is admitted") \
+  M(ProxyFastPathForgetsRequest, "proxy: a connection that leaves the fast path forgets its open stream") \
+  M(ProxyFastPathEndsEarly, "proxy: the fast path ends a message whose body is incomplete") \
+  M(ProxyFastPathLosesTrailers, "proxy: the fast path drops a response's trailers") \
   M(ProxyDeliveredBodyRetained, "proxy: a large body stays in memory after another agent reports its delivery")

@@ -64,6 +64,7 @@ net_protocols_lib = static_library('net_protocols',
   'http1/header_list.cc', 'http1/message.cc', 'http1/parser.cc', 'http1/writer.cc',
   'http2/callbacks.cc', 'http2/flow_control.cc', 'http2/heartbeats.cc', 'http2/idle_state.cc', 'http2/input_windows.cc', 'http2/keepalive.cc',
   'http2/liveness.cc', 'http2/output.cc', 'http2/receive_window.cc', 'http2/response_check.cc', 'http2/sent_probes.cc', 'http2/session.cc',
+  'http2/fast_path.cc', 'http2/whole_message.cc',
   kwargs: net_kwargs)
 net = declare_dependency(link_with: [net_lib, net_http_adapters_lib, net_http_lib, net_protocols_lib, net_crypto_lib, net_handshake_lib, net_loop_lib],
   include_directories: root, dependencies: [base, libuv])

@@ -32,6 +32,7 @@ std::string printable(ByteView text) { return printable_text(text.substr(0, kRea
 
 int on_begin_frame(nghttp2_session* session, const nghttp2_frame_hd* head, void* user) {
   Http2Core& core = core_of(user);
+  if (core.fast_path.is_replaying()) return 0;
   if (head->type == NGHTTP2_HEADERS) return 0;
   if (head->type == NGHTTP2_DATA && (head->flags & NGHTTP2_FLAG_END_STREAM) != 0) return 0;  // one for each stream
   if (head->type == NGHTTP2_DATA && head->length != 0) {
@@ -45,6 +46,7 @@ int on_begin_frame(nghttp2_session* session, const nghttp2_frame_hd* head, void*
 
 int on_begin_headers(nghttp2_session*, const nghttp2_frame* frame, void* user) {
   Http2Core& core = core_of(user);
+  if (core.fast_path.is_replaying()) return 0;
   Http2StatePtr state = core.find(frame->hd.stream_id);
   if (state == nullptr && frame->headers.cat == NGHTTP2_HCAT_REQUEST) state = core.add(frame->hd.stream_id);
   if (core.heading != nullptr) core.heading->incoming = {};  // rejected; its reset may stay unsent for long
@@ -147,7 +149,7 @@ int on_half_close(Http2Core& core, std::int32_t id) {
 
 int on_settings(Http2Core& core, const nghttp2_settings& settings) {
   for (const nghttp2_settings_entry& entry : std::span(settings.iv, settings.niv)) core.peer.apply(core.options, entry.settings_id, entry.value);
-  const std::uint32_t limit = nghttp2_session_get_remote_settings(core.nghttp2, NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE);
+  const std::uint32_t limit = nghttp2_session_get_remote_settings(core.nghttp2(), NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE);
   if (core.peer.end_frame(limit)) core.fail_large_heads(limit);
   if (core.observer != nullptr) core.observer->on_settings();
   return go_on(core);
@@ -177,6 +179,7 @@ int on_data_frame(Http2Core& core, const nghttp2_data& frame) {
 
 int on_frame_recv(nghttp2_session*, const nghttp2_frame* frame, void* user) {
   Http2Core& core = core_of(user);
+  if (core.fast_path.is_replaying()) return 0;
   switch (frame->hd.type) {
     case NGHTTP2_HEADERS: return on_headers(core, *frame);
     case NGHTTP2_GOAWAY: return on_goaway(core, frame->goaway);
@@ -215,6 +218,7 @@ int on_data_chunk(nghttp2_session* session, std::uint8_t flags, std::int32_t id,
 
 int on_stream_close(nghttp2_session*, std::int32_t id, std::uint32_t code, void* user) {
   Http2Core& core = core_of(user);
+  if (core.fast_path.is_replaying()) return 0;
   if (const Http2StatePtr state = core.find(id); state != nullptr) core.remove(state, static_cast<Http2Error>(code));
   if (!core.over && core.observer != nullptr) core.observer->on_stream_closed();
   // abandon() cancels unsent requests, and nghttp2 before 1.55.1 leaks their headers if this fails.
@@ -248,6 +252,7 @@ void reject_response(Http2Core& core, const Http2StatePtr& state, std::string_vi
 
 int on_response_frame(nghttp2_session* session, const nghttp2_frame* frame, void* user) {
   Http2Core& core = core_of(user);
+  if (core.fast_path.is_replaying()) return 0;
   const bool headers = frame->hd.type == NGHTTP2_HEADERS;
   const bool ends = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
   if (const Http2StatePtr state = headers || (ends && frame->hd.type == NGHTTP2_DATA) ? core.find(frame->hd.stream_id) : nullptr; state != nullptr) {
@@ -315,6 +320,7 @@ int send_data(nghttp2_session*, nghttp2_frame* frame, const std::uint8_t* head, 
 
 int on_frame_send(nghttp2_session*, const nghttp2_frame* frame, void* user) {
   Http2Core& core = core_of(user);
+  if (core.fast_path.is_replaying()) return 0;
   if (frame->hd.type == NGHTTP2_GOAWAY && frame->goaway.error_code != NGHTTP2_NO_ERROR && !core.failure) {
     core.failure = error(Code::Corrupt, "{} violated the HTTP/2 protocol: {}", core.stream->remote().to_string(),
                          printable(view(frame->goaway.opaque_data, frame->goaway.opaque_data_len)));
@@ -375,7 +381,7 @@ std::unique_ptr<nghttp2_session_callbacks, Freed> make_callbacks(bool checks_res
   return std::unique_ptr<nghttp2_session_callbacks, Freed>(c);
 }
 
-void submit_settings(nghttp2_session* session, const Http2Core& core) {
+void submit_settings(nghttp2_session* session, const Http2Core& core, std::int32_t window_bytes) {
   const bool client = core.role == Http2Session::Role::Client;
   std::vector<nghttp2_settings_entry> entries = {
       {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, core.options.stream_window_bytes},
@@ -390,9 +396,9 @@ void submit_settings(nghttp2_session* session, const Http2Core& core) {
   if (core.options.agent_extensions && !client) entries.push_back({kProbeSetting, 1});
   if (core.options.parking != nullptr) entries.push_back({kParkingSetting, 1});
   if (core.options.workers > 1 && !client) entries.push_back({kWorkersSetting, core.options.workers});
+  if (core.fast_path.is_enabled() && !client) entries.push_back({kFastPathSetting, 1});
   nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, entries.data(), entries.size());
-  nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0,
-                                        static_cast<std::int32_t>(core.options.connection_window_bytes));
+  nghttp2_session_set_local_window_size(session, NGHTTP2_FLAG_NONE, 0, window_bytes);
 }
 
 }  // namespace
@@ -403,7 +409,7 @@ nghttp2_data_provider body_provider() {
   return provider;
 }
 
-nghttp2_session* make_nghttp2(Http2Core& core) {
+nghttp2_session* make_nghttp2(Http2Core& core, std::int32_t window_bytes) {
   nghttp2_option* raw = nullptr;
   CHECK(nghttp2_option_new(&raw) == 0, "out of memory");
   const std::unique_ptr<nghttp2_option, Freed> option(raw);
@@ -428,7 +434,7 @@ nghttp2_session* make_nghttp2(Http2Core& core) {
                          ? nghttp2_session_client_new3(&session, callbacks.get(), &core, raw, &memory)
                          : nghttp2_session_server_new3(&session, callbacks.get(), &core, raw, &memory);
   CHECK(result == 0, "out of memory");
-  submit_settings(session, core);
+  submit_settings(session, core, window_bytes);
   return session;
 }
 

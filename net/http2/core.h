@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "net/http2/drain_state.h"
+#include "net/http2/fast_path.h"
 #include "net/http2/flood_limit.h"
 #include "net/http2/heartbeats.h"
 #include "net/http2/held_pings.h"
@@ -40,6 +41,12 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
             Http2SessionObserver& to);
   ~Http2Core() override;
   void start(Bytes early);
+
+  // Leaves the fast path, so that nghttp2 knows the connection and its streams.
+  [[nodiscard]] nghttp2_session* nghttp2() {
+    if (library == nullptr) fast_path.leave();
+    return library;
+  }
 
   // From the ByteStream.
   void on_data(ByteView data) override;
@@ -113,6 +120,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   void check_silence(MonoTime now);
   [[nodiscard]] Error silence_error(MonoTime now) const;
   void report_silence();
+  void send_ping(const PingPayload& payload);
   void send_heartbeat_if_due(std::size_t input_bytes, std::size_t streams_before);
   void check_parking(MonoTime now);
   void unpark();
@@ -130,7 +138,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   const Http2Session::Role role;
   const Http2Options options;
   Http2SessionObserver* observer;      // null: over or abandoned
-  nghttp2_session* nghttp2 = nullptr;  // lives as long as this: its callbacks may be on the stack
+  nghttp2_session* library = nullptr;  // null on the fast path. Otherwise it lives as long as this: its callbacks may be on the stack
   std::unordered_map<std::int32_t, Http2StatePtr, std::hash<std::int32_t>, std::equal_to<>,
                      RecyclingAllocator<std::pair<const std::int32_t, Http2StatePtr>>> states;
   mutable Http2StreamState* last_found = nullptr;  // in `states`; consecutive callbacks mostly concern one stream
@@ -158,6 +166,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   SentProbes probes;
   ResetBudget resets{options.reset_limit};
   PacketLoss packet_loss;
+  FastPath fast_path{*this};
 
   SweptTimer timer;
   MonoTime next_decline = kNever;    // not after any stream's decline_at
@@ -166,6 +175,6 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
 };
 
 // Makes the nghttp2 session with its callbacks (callbacks.cc).
-[[nodiscard]] nghttp2_session* make_nghttp2(Http2Core& core);
+[[nodiscard]] nghttp2_session* make_nghttp2(Http2Core& core, std::int32_t window_bytes);
 
 }  // namespace mesh::net

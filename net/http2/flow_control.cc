@@ -18,14 +18,14 @@ constexpr std::size_t kShedAtBudgets = 2;
 // ---- input ----
 
 void Http2Core::refill_connection_window() {
-  const std::int32_t credit = windows.relayed_credit(options, nghttp2_session_get_local_window_size(nghttp2));
-  if (credit != 0) nghttp2_submit_window_update(nghttp2, NGHTTP2_FLAG_NONE, 0, credit);
+  const std::int32_t credit = windows.relayed_credit(options, nghttp2_session_get_local_window_size(nghttp2()));
+  if (credit != 0) nghttp2_submit_window_update(nghttp2(), NGHTTP2_FLAG_NONE, 0, credit);
 }
 
 void Http2Core::refill_window(Http2StreamState& state) {
-  const std::int32_t size = nghttp2_session_get_stream_effective_local_window_size(nghttp2, state.id);
+  const std::int32_t size = nghttp2_session_get_stream_effective_local_window_size(nghttp2(), state.id);
   if (over || size < 0 || state.last_frame || state.resetting) return;
-  const std::int64_t unused = size - nghttp2_session_get_stream_effective_recv_data_length(nghttp2, state.id);
+  const std::int64_t unused = size - nghttp2_session_get_stream_effective_recv_data_length(nghttp2(), state.id);
   const MonoTime idle_check_at = windows.idle_check_at();
   const std::size_t credit =
       windows.refill(options, state.window,
@@ -34,7 +34,7 @@ void Http2Core::refill_window(Http2StreamState& state) {
                       .promised_bytes = unused + static_cast<std::int64_t>(state.held)});
   if (windows.idle_check_at() != idle_check_at) arm_timer();
   if (credit != 0)
-    nghttp2_submit_window_update(nghttp2, NGHTTP2_FLAG_NONE, state.id, static_cast<std::int32_t>(credit));
+    nghttp2_submit_window_update(nghttp2(), NGHTTP2_FLAG_NONE, state.id, static_cast<std::int32_t>(credit));
 }
 
 void Http2Core::forget_idle_windows(MonoTime now) {
@@ -47,13 +47,14 @@ void Http2Core::adjust_initial_window() {
   const std::optional<std::uint32_t> bytes = windows.resize_initial(options, states.size());
   if (!bytes) return;
   const nghttp2_settings_entry entry{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, *bytes};
-  nghttp2_submit_settings(nghttp2, NGHTTP2_FLAG_NONE, &entry, 1);
+  nghttp2_submit_settings(nghttp2(), NGHTTP2_FLAG_NONE, &entry, 1);
 }
 
 void Http2Core::on_settings_acknowledged() {
   heartbeats.on_settings_acknowledged(keepalive.last_received());
+  fast_path.on_settings_acknowledged();
   const std::uint32_t bytes =
-      nghttp2_session_get_local_settings(nghttp2, NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE);
+      nghttp2_session_get_local_settings(nghttp2(), NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE);
   if (!windows.on_initial_acknowledged(bytes)) return;
   for (const auto& [id, state] : states) refill_window(*state);
 }
@@ -67,9 +68,10 @@ bool Http2Core::has_room(const Http2StreamState& state) const {
   if (queued > options.stream_high_mark_bytes) return false;
   if (options.window_budget == nullptr) return true;
   if (options.share != nullptr && options.share->full()) return false;
+  if (fast_path.is_active()) return queued <= kWholeMessageBytesMax;
   return queued_bytes <= options.held_bytes_max &&
          static_cast<std::int64_t>(queued) <=
-             nghttp2_session_get_stream_remote_window_size(nghttp2, state.id);
+             nghttp2_session_get_stream_remote_window_size(library, state.id);
 }
 
 void Http2Core::charge_share(std::size_t bytes) {
@@ -113,9 +115,9 @@ bool Http2Core::take_turn(const Http2StatePtr& state) {
 
 bool Http2Core::start_round() {
   if (!pacer.in_round()) return false;
-  const bool blocked = stream->above_high_mark() || nghttp2_session_get_remote_window_size(nghttp2) <= 0;
+  const bool blocked = stream->above_high_mark() || nghttp2_session_get_remote_window_size(nghttp2()) <= 0;
   return pacer.can_end_round(blocked, states.size()) &&
-         pacer.end_round([this](std::int32_t id) { nghttp2_session_resume_data(nghttp2, id); });
+         pacer.end_round([this](std::int32_t id) { nghttp2_session_resume_data(nghttp2(), id); });
 }
 
 }  // namespace mesh::net

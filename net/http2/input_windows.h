@@ -75,6 +75,12 @@ class InputWindows {
   // The peer has acknowledged settings with this initial window. True if every stream needs a refill.
   [[nodiscard]] bool on_initial_acknowledged(std::uint32_t bytes);
 
+  // Nothing is held or charged, and the initial window has its configured size.
+  [[nodiscard]] bool is_at_rest(const Http2Options& options) const {
+    return held_bytes_ == 0 && owed_bytes_ == 0 && charged_bytes_ == 0 &&
+           initial_bytes_ == options.stream_window_bytes && requested_bytes_ == initial_bytes_;
+  }
+
   // ---- the budget ----
 
   [[nodiscard]] bool needs_charge(const Http2Options& options) const {

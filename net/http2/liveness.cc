@@ -37,13 +37,18 @@ void Http2Core::check_silence(MonoTime now) {
     case Keepalive::Action::None:
       return;
     case Keepalive::Action::SendPing:
-      nghttp2_submit_ping(nghttp2, NGHTTP2_FLAG_NONE, nullptr);
-      return schedule_flush();
+      return send_ping({});
     case Keepalive::Action::ReportSilence:
       return report_silence();
     case Keepalive::Action::Close:
       return finish(silence_error(now));
   }
+}
+
+void Http2Core::send_ping(const PingPayload& payload) {
+  if (fast_path.send_ping(payload, NGHTTP2_FLAG_NONE)) return;
+  nghttp2_submit_ping(nghttp2(), NGHTTP2_FLAG_NONE, payload.data());
+  schedule_flush();
 }
 
 Error Http2Core::silence_error(MonoTime now) const {
@@ -65,8 +70,7 @@ void Http2Core::send_heartbeat_if_due(std::size_t input_bytes, std::size_t strea
   const MonoTime now = keepalive.last_received();
   const Duration interval = options.keepalive_interval / 2;
   if (!heartbeats.on_input(input, now, interval)) return;
-  const PingPayload payload = heartbeats.start(now, interval, !windows.has_enlarged_windows());
-  nghttp2_submit_ping(nghttp2, NGHTTP2_FLAG_NONE, payload.data());
+  send_ping(heartbeats.start(now, interval, !windows.has_enlarged_windows()));
 }
 
 // ---- idle connections ----
@@ -109,8 +113,7 @@ void Http2Core::wake(Http2Wake how) {
     unpark();
   }
   if (how == Http2Wake::Request || !idle.take_wake_ping(loop.now())) return;
-  nghttp2_submit_ping(nghttp2, NGHTTP2_FLAG_NONE, nullptr);
-  schedule_flush();
+  send_ping({});
   arm_timer();
 }
 
@@ -139,7 +142,7 @@ void Http2Core::on_ping(const PingPayload& payload) {
 void Http2Core::acknowledge_pings() {
   if (held_pings.empty()) return;
   for (const PingPayload& payload : held_pings.pings())
-    nghttp2_submit_ping(nghttp2, NGHTTP2_FLAG_ACK, payload.data());
+    nghttp2_submit_ping(nghttp2(), NGHTTP2_FLAG_ACK, payload.data());
   held_pings.end_round();
   schedule_flush();
 }
@@ -162,7 +165,7 @@ void Http2Core::on_probe_frame(std::int32_t id, bool acknowledgment) {
   if (is_client) return state->observer->on_probe(nullptr);
   state->observer->on_probe(on_release(*this, [id](Http2Core& core) {
     if (core.find(id) == nullptr) return;
-    nghttp2_submit_extension(core.nghttp2, kProbeFrame, NGHTTP2_FLAG_ACK, id, nullptr);
+    nghttp2_submit_extension(core.nghttp2(), kProbeFrame, NGHTTP2_FLAG_ACK, id, nullptr);
     core.schedule_flush();
   }));
 }
@@ -173,18 +176,18 @@ void Http2Core::on_probe_frame(std::int32_t id, bool acknowledgment) {
 // that pings too often, and other callers share this one.
 void Http2Core::send_probe(std::int32_t id, Http2Probe probe) {
   if (options.agent_extensions && role == Http2Session::Role::Server) {  // not acknowledged
-    nghttp2_submit_extension(nghttp2, kProbeFrame, NGHTTP2_FLAG_NONE, id, nullptr);
+    nghttp2_submit_extension(nghttp2(), kProbeFrame, NGHTTP2_FLAG_NONE, id, nullptr);
     return schedule_flush();
   }
   if (options.agent_extensions && !peer.takes_probes()) return;
   if (probes.contains(id)) return probes.replace(id, std::move(probe));
   if (options.agent_extensions)
-    nghttp2_submit_extension(nghttp2, kProbeFrame, NGHTTP2_FLAG_NONE, id, nullptr);
+    nghttp2_submit_extension(nghttp2(), kProbeFrame, NGHTTP2_FLAG_NONE, id, nullptr);
   else if (probes.empty() && (loop.turn_began() < keepalive.last_received() + kRecentTraffic ||
                               !resets.take_settings(states.size())))
     return;
   else if (probes.empty())
-    nghttp2_submit_settings(nghttp2, NGHTTP2_FLAG_NONE, nullptr, 0);
+    nghttp2_submit_settings(nghttp2(), NGHTTP2_FLAG_NONE, nullptr, 0);
   probes.add(id, std::move(probe), options.agent_extensions ? kNever : loop.now() + options.silence_timeout);
   schedule_flush();
   arm_timer();

@@ -43,6 +43,12 @@ void WriteBatch::write_to(ByteStream& stream) {
   bytes_ = 0;
 }
 
+void WriteBatch::release_memory() {
+  copied_.shrink_to_fit();
+  pieces_ = std::vector<Piece>();
+  views_ = std::vector<ByteView>();
+}
+
 void SendQueue::push(SharedBytes bytes) {
   if (bytes->empty()) return;
   seal();
@@ -77,6 +83,12 @@ void SendQueue::move_to(WriteBatch& batch, std::size_t bytes) {
   }
   batch.copy(ByteView(small_).substr(0, bytes));
   small_.erase(0, bytes);
+}
+
+char* SendQueue::copy_to(char* to) const {
+  std::size_t taken = taken_;
+  for (const SharedBytes& chunk : chunks_) to += chunk->copy(to, chunk->size(), std::exchange(taken, 0));
+  return to + small_.copy(to, small_.size());
 }
 
 void SendQueue::clear() {

@@ -21,6 +21,7 @@ class WriteBatch {
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
   // Empties itself into the stream.
   void write_to(ByteStream& stream);
+  void release_memory();  // REQUIRES that it is empty
 
  private:
   struct Piece {
@@ -41,6 +42,7 @@ class SendQueue {
   void push(ByteView bytes);  // copies
   // The first `bytes` go to the batch. REQUIRES as many are queued.
   void move_to(WriteBatch& batch, std::size_t bytes);
+  char* copy_to(char* to) const;  // all of it; returns the end
   void clear();
   [[nodiscard]] std::size_t bytes() const { return bytes_; }
 

@@ -35,10 +35,10 @@ Http2Core::Http2Core(std::unique_ptr<ByteStream> over_stream, Http2Session::Role
       keepalive(loop.now()),
       timer(loop, [this] { on_timer(); }) {}
 
-Http2Core::~Http2Core() { nghttp2_session_del(nghttp2); }
+Http2Core::~Http2Core() { nghttp2_session_del(library); }
 
 void Http2Core::start(Bytes early) {
-  nghttp2 = make_nghttp2(*this);
+  library = make_nghttp2(*this, static_cast<std::int32_t>(options.connection_window_bytes));
   stream->set_observer(this);
   if (early.empty()) {
     stream->resume_reading();
@@ -62,6 +62,20 @@ static void retire(Http2Core& core) {
   if (!core.drain.is_started() && (!client || core.states.empty())) core.shut_down(kNever);
 }
 
+// 0, or an error of nghttp2.
+static ssize_t receive_frames(Http2Core& core, ByteView input) {
+  while (!input.empty() && !core.over) {
+    std::size_t bytes = core.fast_path.receive(input);
+    if (bytes == 0) {
+      bytes = core.fast_path.pass_over(input);
+      const ssize_t taken = nghttp2_session_mem_recv(core.nghttp2(), reinterpret_cast<const std::uint8_t*>(input.data()), bytes);
+      if (taken < 0) return taken;
+    }
+    input.remove_prefix(bytes);
+  }
+  return 0;
+}
+
 void Http2Core::on_data(ByteView data) {
   if (options.paced) keepalive.restart_interval(loop.turn_began());  // heartbeats extend the linger
   if (over || drain.is_lingering()) return;
@@ -75,14 +89,15 @@ void Http2Core::on_data(ByteView data) {
   probes.on_input();
   const std::size_t streams_before = states.size();
   ++depth;
-  const auto taken = nghttp2_session_mem_recv(nghttp2, reinterpret_cast<const std::uint8_t*>(data.data()), data.size());
+  const auto taken = receive_frames(*this, data);
   --depth;
   if (!over && stream->at_record_limit()) retire(*this);
   if (!over && (keepalive.end_silence() || woke) && observer != nullptr) observer->on_silence(false);
   if (over) return;
   if (headers_deadline() != kNever) arm_timer();
   if (options.paced) send_heartbeat_if_due(data.size(), streams_before);
-  const bool piles_up = FloodLimit::piles_up(nghttp2_session_get_outbound_queue_size(nghttp2), states.size());
+  if (fast_path.is_active()) return;
+  const bool piles_up = FloodLimit::piles_up(nghttp2_session_get_outbound_queue_size(nghttp2()), states.size());
   if (taken >= 0 && !piles_up) return schedule_flush_if_needed();
   if (piles_up || taken == NGHTTP2_ERR_FLOODED || taken == NGHTTP2_ERR_TOO_MANY_SETTINGS)
     return finish(error(Code::Overloaded, "{} is flooding the connection", stream->remote().to_string()));
@@ -144,8 +159,8 @@ void Http2Core::abandon() {
   windows.refund(options);
   probes.release_all();
   if (depth == 0) {
-    nghttp2_session_terminate_session(nghttp2, NGHTTP2_NO_ERROR);
-    nghttp2_session_send(nghttp2);
+    nghttp2_session_terminate_session(nghttp2(), NGHTTP2_NO_ERROR);
+    nghttp2_session_send(nghttp2());
     batch.write_to(*stream);
   }
   stream.reset();
@@ -166,10 +181,10 @@ void Http2Core::shut_down(MonoTime deadline) {
       // What the client has sent before it hears of this is still served: its requests are counted a round trip later.
       // That may take long, behind what a slow client has not read yet.
       drain.on_notice_sent(loop.now() + options.keepalive_time_max);
-      nghttp2_submit_shutdown_notice(nghttp2);
-      nghttp2_submit_ping(nghttp2, NGHTTP2_FLAG_NONE, nullptr);
+      nghttp2_submit_shutdown_notice(nghttp2());
+      nghttp2_submit_ping(nghttp2(), NGHTTP2_FLAG_NONE, nullptr);
     } else {
-      nghttp2_submit_goaway(nghttp2, NGHTTP2_FLAG_NONE, 0, NGHTTP2_NO_ERROR, nullptr, 0);
+      nghttp2_submit_goaway(nghttp2(), NGHTTP2_FLAG_NONE, 0, NGHTTP2_NO_ERROR, nullptr, 0);
     }
     schedule_flush();
   }
@@ -178,11 +193,11 @@ void Http2Core::shut_down(MonoTime deadline) {
 
 void Http2Core::drain_further() {
   if (!drain.end_notice()) return;
-  std::int32_t last = nghttp2_session_get_last_proc_stream_id(nghttp2);
+  std::int32_t last = nghttp2_session_get_last_proc_stream_id(nghttp2());
   for (Http2StatePtr state = find(last); state != nullptr && state->refused; state = find(last)) last = std::max(last - 2, 0);
-  nghttp2_submit_goaway(nghttp2, NGHTTP2_FLAG_NONE, last, NGHTTP2_NO_ERROR, nullptr, 0);
+  nghttp2_submit_goaway(nghttp2(), NGHTTP2_FLAG_NONE, last, NGHTTP2_NO_ERROR, nullptr, 0);
   for (const auto& [id, state] : states)
-    if (state->refused && id <= last) nghttp2_submit_rst_stream(nghttp2, NGHTTP2_FLAG_NONE, id, NGHTTP2_REFUSED_STREAM);
+    if (state->refused && id <= last) nghttp2_submit_rst_stream(nghttp2(), NGHTTP2_FLAG_NONE, id, NGHTTP2_REFUSED_STREAM);
   schedule_flush();
 }
 
@@ -201,6 +216,7 @@ Http2StatePtr Http2Core::add(std::int32_t id) {
   state->core = this;
   state->id = id;
   last_found = states.emplace(id, state).first->second.get();
+  fast_path.on_stream_opened();
   if (idle.is_parked()) unpark();
   return state;
 }
@@ -209,6 +225,7 @@ void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
   last_found = nullptr;
   states.erase(state->id);
   windows.on_stream_closed(state->window);
+  fast_path.on_stream_closed(*state);
   probes.release(state->id);
   if (!held_pings.empty()) acknowledge_pings();
   if (heading == state) heading.reset();
@@ -239,7 +256,7 @@ void Http2Core::remove(const Http2StatePtr& state, Http2Error code) {
 void Http2Core::release_held(Http2StreamState& state, std::size_t bytes) {
   state.held -= bytes;
   const std::size_t credit = windows.release(options, bytes);
-  if (credit != 0 && !over) nghttp2_session_consume_connection(nghttp2, credit);
+  if (credit != 0 && !over) nghttp2_session_consume_connection(nghttp2(), credit);
 }
 
 void Http2Core::consume(Http2StreamState& state, std::size_t bytes) {
@@ -247,14 +264,14 @@ void Http2Core::consume(Http2StreamState& state, std::size_t bytes) {
   if (bytes == 0) return;
   release_held(state, bytes);
   if (!state.last_frame) {
-    if (options.window_budget == nullptr) nghttp2_session_consume_stream(nghttp2, state.id, bytes);
+    if (options.window_budget == nullptr) nghttp2_session_consume_stream(nghttp2(), state.id, bytes);
     else if (state.window.on_consumed(bytes, windows.initial_bytes())) refill_window(state);
   }
   schedule_flush_if_needed();
 }
 
 void Http2Core::resume(Http2StreamState& state) {
-  if (std::exchange(state.deferred, false)) nghttp2_session_resume_data(nghttp2, state.id);
+  if (std::exchange(state.deferred, false)) nghttp2_session_resume_data(nghttp2(), state.id);
   schedule_flush();
 }
 
@@ -265,7 +282,7 @@ void Http2Core::submit_reset(Http2StreamState& state, Http2Error code) {
     state.refused = true;
     return;
   }
-  nghttp2_submit_rst_stream(nghttp2, NGHTTP2_FLAG_NONE, state.id, static_cast<std::uint32_t>(code));
+  nghttp2_submit_rst_stream(nghttp2(), NGHTTP2_FLAG_NONE, state.id, static_cast<std::uint32_t>(code));
   schedule_flush();
 }
 
@@ -338,8 +355,8 @@ void Http2Core::schedule_flush() {
 
 // Most input needs no reply. The conditions are those under which flush() has anything to do.
 void Http2Core::schedule_flush_if_needed() {
-  if (nghttp2_session_want_write(nghttp2) != 0 || nghttp2_session_want_read(nghttp2) == 0 || options.relayed_window_bytes_max != 0 ||
-      charged_bytes != 0 || pacer.in_round() || windows.needs_charge(options))
+  if (nghttp2_session_want_write(nghttp2()) != 0 || nghttp2_session_want_read(nghttp2()) == 0 || options.relayed_window_bytes_max != 0 ||
+      charged_bytes != 0 || pacer.in_round() || windows.needs_charge(options) || fast_path.is_due())
     schedule_flush();
 }
 
@@ -354,11 +371,12 @@ bool Http2Core::room() {
 void Http2Core::flush() {
   if (over || drain.is_lingering()) return;
   const auto keep = shared_from_this();
+  if (fast_path.flush()) return;
   adjust_initial_window();
   if (options.relayed_window_bytes_max != 0) refill_connection_window();
   ++depth;
-  int result = nghttp2_session_send(nghttp2);
-  while (result == 0 && !over && start_round()) result = nghttp2_session_send(nghttp2);
+  int result = nghttp2_session_send(nghttp2());
+  while (result == 0 && !over && start_round()) result = nghttp2_session_send(nghttp2());
   --depth;
   if (over) return;
   batch.write_to(*stream);
@@ -368,6 +386,7 @@ void Http2Core::flush() {
   if (charged_bytes != 0) shed_if_overflowing();
   tell_writable();
   end_if_done();
+  fast_path.enter_if_due();
 }
 
 void Http2Core::tell_writable() {
@@ -376,7 +395,7 @@ void Http2Core::tell_writable() {
 }
 
 void Http2Core::end_if_done() {
-  if (over || nghttp2_session_want_read(nghttp2) != 0 || nghttp2_session_want_write(nghttp2) != 0) return;
+  if (over || nghttp2_session_want_read(nghttp2()) != 0 || nghttp2_session_want_write(nghttp2()) != 0) return;
   if (failure) return finish(*failure);
   stream->shutdown_write();
   drain.linger(loop.now());
@@ -407,6 +426,7 @@ void Http2Core::on_timer() {
   if (!over) check_silence(now);
   if (over) return;
   if (!drain.is_lingering() && now >= idle_deadline()) return shut_down(now + kLingerMax);
+  if (fast_path.is_due()) schedule_flush();
   arm_timer();
 }
 
@@ -462,7 +482,7 @@ void Http2Stream::inform(Http2HeaderList head) {
   if (core == nullptr || state_->resetting) return;
   CHECK(core->role == Http2Session::Role::Server && !state_->head_sent, "an informational head behind the response's");
   const NameValues values(head);
-  nghttp2_submit_headers(core->nghttp2, NGHTTP2_FLAG_NONE, state_->id, nullptr, values.data(), values.size(), nullptr);
+  nghttp2_submit_headers(core->nghttp2(), NGHTTP2_FLAG_NONE, state_->id, nullptr, values.data(), values.size(), nullptr);
   core->schedule_flush();
 }
 
@@ -473,9 +493,10 @@ void Http2Stream::respond(Http2HeaderList head, bool end) {
   CHECK(core->role == Http2Session::Role::Server && !state_->head_sent, "an HTTP/2 response with two heads");
   state_->head_sent = true;
   state_->ending = end;
+  if (core->fast_path.hold_response(head, end)) return core->schedule_flush();
   const NameValues values(head, core->refreshes_names());
   const auto provider = body_provider();
-  const int result = nghttp2_submit_response(core->nghttp2, state_->id, values.data(), values.size(), end ? nullptr : &provider);
+  const int result = nghttp2_submit_response(core->nghttp2(), state_->id, values.data(), values.size(), end ? nullptr : &provider);
   if (result != 0) core->submit_reset(*state_, Http2Error::Internal);
   core->schedule_flush();
 }
@@ -559,7 +580,7 @@ bool Http2Stream::half_close() {
   if (!has_agent_extensions()) return false;
   Http2Core* core = state_->core;
   if (!state_->local_ended) return true;  // it must not overtake the body; the caller repeats it
-  nghttp2_submit_extension(core->nghttp2, kHalfCloseFrame, NGHTTP2_FLAG_NONE, state_->id, nullptr);
+  nghttp2_submit_extension(core->nghttp2(), kHalfCloseFrame, NGHTTP2_FLAG_NONE, state_->id, nullptr);
   core->schedule_flush();
   return true;
 }
@@ -587,12 +608,17 @@ Http2Session::Http2Session(std::unique_ptr<ByteStream> stream, Role role, const 
 
 Http2Session::~Http2Session() { core_->abandon(); }
 
+static std::int32_t submit_request(Http2Core& core, Http2HeaderList head, bool end) {
+  if (const std::int32_t id = core.fast_path.hold_request(head, end); id != 0) return id;
+  nghttp2_session* const session = core.nghttp2();
+  const NameValues values(head, core.refreshes_names());
+  const auto provider = body_provider();
+  return nghttp2_submit_request(session, nullptr, values.data(), values.size(), end ? nullptr : &provider, nullptr);
+}
+
 std::unique_ptr<Http2Stream> Http2Session::request(Http2HeaderList head, Http2StreamObserver& observer, bool end) {
   CHECK(core_->role == Role::Client && accepting());
-  const NameValues values(head, core_->refreshes_names());
-  const auto provider = body_provider();
-  const std::int32_t id = nghttp2_submit_request(core_->nghttp2, nullptr, values.data(), values.size(),
-                                                 end ? nullptr : &provider, nullptr);
+  const std::int32_t id = submit_request(*core_, head, end);
   if (id < 0) {
     // Ids are used up after a thousand million streams: the connection goes, the stream fails as if it had gone first.
     auto state = make_local<Http2StreamState>();
@@ -624,14 +650,14 @@ bool Http2Session::accepting() const {
 }
 
 std::size_t Http2Session::streams_allowed() const {
-  return std::max<std::size_t>(1, nghttp2_session_get_remote_settings(core_->nghttp2, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS));
+  return std::max<std::size_t>(1, core_->fast_path.peer_setting(NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS));
 }
 
 std::size_t Http2Session::safe_head_bytes() const { return std::min(core_->peer.head_limit(), kHttp2UsualHeadBytes); }
 
 bool Http2Session::has_settings() const { return core_->peer.received(); }
 bool Http2Session::takes_extended_connect() const {
-  return nghttp2_session_get_remote_settings(core_->nghttp2, NGHTTP2_SETTINGS_ENABLE_CONNECT_PROTOCOL) == 1;
+  return core_->fast_path.peer_setting(NGHTTP2_SETTINGS_ENABLE_CONNECT_PROTOCOL) == 1;
 }
 
 void Http2Session::shut_down(MonoTime deadline) { core_->shut_down(deadline); }
@@ -645,7 +671,7 @@ Http2Load Http2Session::load(bool has_bulk) const {
   if (core_->idle.is_parked()) return Http2Load::Parked;
   if (core_->states.empty()) return Http2Load::Clear;
   if (core_->heartbeats.is_backlogged() || core_->windows.holds_too_much(core_->options) ||
-      nghttp2_session_get_remote_window_size(core_->nghttp2) < kUsableWindowBytes)
+      (!core_->fast_path.is_active() && nghttp2_session_get_remote_window_size(core_->library) < kUsableWindowBytes))
     return Http2Load::Blocked;
   if (core_->options.reset_limit != Http2ResetLimit::None && !core_->resets.admits(core_->states.size(), core_->loop.turn_began()))
     return Http2Load::Fragile;

@@ -13,6 +13,7 @@ fuzz_targets = {
   'container_labels': [agent],
   'cors': [model],
   'dns_query': [agent_dns],
+  'fast_path': [net],
   'filter': [base],
   'flow_record': [server],
   'gossip_packet': [gossip],

@@ -58,7 +58,7 @@ struct StreamRecord final : Http2StreamObserver {
   std::function<void()> on_event;
 };
 
-struct End final : Http2SessionObserver {
+struct End : Http2SessionObserver {
   void on_request(std::unique_ptr<Http2Stream> stream, Http2Headers head, bool) override {
     auto record = std::make_unique<StreamRecord>();
     record->stream = std::move(stream);
