@@ -6,7 +6,7 @@ endif
 proxy_sim_lib = static_library('proxy_sim_parts',
   'application.cc', 'body.cc', 'check_attempts.cc', 'check_failures.cc', 'check_metrics.cc', 'check_timing.cc', 'checker.cc',
   'client.cc', 'evidence.cc', 'generator.cc', 'http1_wire.cc', 'http2_wire.cc', 'invariant.cc', 'kernel.cc', 'network.cc',
-  'run.cc', 'scenario.cc', 'wire.cc', '../outcome.cc',
+  'run.cc', 'scenario.cc', 'warm_start.cc', 'wire.cc', '../outcome.cc',
   include_directories: root, override_options: always_optimized, implicit_include_directories: false, cpp_pch: base_pch,
   dependencies: [base, nghttp2])
 # handshake.cc and system_calls.cc replace definitions in libraries, so they belong to the program.

@@ -10,6 +10,7 @@
 #include "tests/sim/proxy/client.h"
 #include "tests/sim/proxy/invariant.h"
 #include "tests/sim/proxy/kernel.h"
+#include "tests/sim/proxy/warm_start.h"
 
 namespace mesh::proxy_sim {
 namespace {
@@ -45,7 +46,8 @@ class Run {
 };
 
 Run::Run(std::uint64_t seed)
-    : scenario_(generate_scenario(seed)), network_(clock_, Rng(~seed), scenario_.socket_buffer_bytes) {
+    : scenario_(with_warm_start(generate_scenario(seed), seed)),
+      network_(clock_, Rng(~seed), scenario_.socket_buffer_bytes) {
   if (sim::trace().on())
     for (const std::string& line : describe(scenario_)) fmt::print("scenario: {}\n", line);
   for (std::size_t instance = 0; instance < scenario_.instances.size(); ++instance)

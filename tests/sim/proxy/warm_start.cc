@@ -1,0 +1,33 @@
+#include "tests/sim/proxy/warm_start.h"
+
+#include <utility>
+#include <vector>
+
+#include "tests/sim/proxy/body.h"
+
+namespace mesh::proxy_sim {
+
+Scenario with_warm_start(Scenario scenario, std::uint64_t seed) {
+  if (seed % 4 != 3 || scenario.protocol == Protocol::Tcp || scenario.hosts == 1) return scenario;
+  const Duration delay = seed % 8 == 3 ? seconds(2) : seconds(8);
+  for (Request& request : scenario.requests) request.start += delay;
+  for (Trouble& trouble : scenario.troubles) {
+    trouble.during.from += delay;
+    if (trouble.during.until != kNoTime) trouble.during.until += delay;
+  }
+  std::vector<Request> first(scenario.instances.size());
+  Time start = milliseconds(1);
+  int user = 2000;  // not one of the scenario's
+  for (Request& request : first) {
+    request.start = std::exchange(start, start + milliseconds(200));
+    if (scenario.settings.sticky) request.user = ++user;
+    request.replies.emplace_back().body.pieces = {{{}, kMessageBytes}};
+    if (scenario.protocol != Protocol::Grpc) continue;
+    request.method = "POST";
+    request.http2 = request.has_body = true;
+  }
+  scenario.requests.insert(scenario.requests.begin(), first.begin(), first.end());
+  return scenario;
+}
+
+}  // namespace mesh::proxy_sim
