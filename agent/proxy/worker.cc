@@ -74,7 +74,7 @@ void Worker::update_endpoints(const EndpointTable& before) {
     limited = limited || (current != nullptr && (*current)->connections_max != 0 && (old == nullptr || (*old)->connections_max == 0));
   });
   if (removed) context_.selector().prune();
-  if (limited)  // parked connections must give up their slots
+  if (limited)  // other agents' HTTP connections must begin to take slots
     for (Connection* connection : connections_.all()) connection->recheck();
   if (reports_panics_) context_.metrics().families().panics.set(static_cast<double>(panics_));
 }

@@ -16,6 +16,7 @@
 #include "agent/proxy/http/mirrors.h"
 #include "agent/proxy/limits/breaker.h"
 #include "agent/proxy/limits/cluster_rates.h"
+#include "agent/proxy/limits/idle_connections.h"
 #include "agent/proxy/limits/ingress_client.h"
 #include "agent/proxy/telemetry/call_tally.h"
 #include "agent/proxy/telemetry/call_watch.h"
@@ -96,6 +97,7 @@ class WorkerContext : public TransportContext {
   [[nodiscard]] std::atomic<std::size_t>& udp_sockets() { return budgets_.udp_sockets; }
   [[nodiscard]] UdpPorts& udp_ports() { return *budgets_.udp_ports; }
   [[nodiscard]] IngressBudgets& ingress() { return ingress_; }
+  [[nodiscard]] IdleConnections& idle_connections() { return idle_connections_; }
   [[nodiscard]] RequestRates& request_rates() { return budgets_.request_rates; }
   [[nodiscard]] ClusterRates& cluster_rates() { return budgets_.cluster_rates; }
   [[nodiscard]] ApiMeter& api_meter() { return *budgets_.api_meter; }
@@ -156,6 +158,7 @@ class WorkerContext : public TransportContext {
   ByteQuota retained_bodies_{limits().collected_bytes_max / 2};
   Compressor compressor_;
   PartyShares shares_{budgets_.queue};
+  IdleConnections idle_connections_{metrics().families().open_now, limits()};
   IngressBudgets ingress_{loop(),
                           snapshot(),
                           metrics().families(),

@@ -83,9 +83,14 @@ Status Admission::enter(const Party& party, bool force) {
   return budget_.take(party, has_limit ? service->connections_max : limits_.connections_per_service_max);
 }
 
+Result<std::shared_ptr<void>> Admission::take_slot(const Party& party, bool force) {
+  MESH_TRY_STATUS(enter(party, force));
+  return std::shared_ptr<void>(&budget_, [party](ConnectionBudget* all) { all->leave(party); });
+}
+
 std::shared_ptr<void> Admission::try_enter(const Party& party) {
-  if (!enter(party, false).ok()) return nullptr;
-  return std::shared_ptr<ConnectionBudget>(&budget_, [party](ConnectionBudget* all) { all->leave(party); });
+  auto slot = take_slot(party, false);
+  return slot.ok() ? std::move(*slot) : nullptr;
 }
 
 Status Admission::begin_setup(const Party& party) {

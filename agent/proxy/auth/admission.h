@@ -69,7 +69,9 @@ class Admission {
   [[nodiscard]] Status begin_setup(const Party& party);
   void end_setup(const Party& party) { pending_.leave(party.name()); }
   void leave(const Party& party) { budget_.leave(party); }
-  // As enter(), until the result is destroyed. Null if the party is at its limit.
+  // As enter(), until the result is destroyed.
+  [[nodiscard]] Result<std::shared_ptr<void>> take_slot(const Party& party, bool force);
+  // Likewise. Null if the party is at its limit.
   [[nodiscard]] std::shared_ptr<void> try_enter(const Party& party);
 
   // `request` is null for opaque traffic, which is denied if the service has an external authorizer.

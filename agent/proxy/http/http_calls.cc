@@ -53,11 +53,8 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net
   client->set_options(stream_options_for(peer, share_));
   net::HttpServerOptions options{.http1 = {.window_bytes = kHttp1WindowBytes}, .http2 = worker.http().http2_options_for(peer)};
   options.http2.share = share_;
-  if (peer == HttpPeer::Agent && limits_connections()) {  // parked and additional connections would use up the limit
-    options.http2.parking = nullptr;
-    options.http2.workers = 1;
-  }
-  may_park_ = options.http2.parking != nullptr;
+  limited_ = from_.is_agent() && limits_connections();
+  if (limited_) options.http2.workers = 1;  // additional connections would use up the limit
   options.http2.idle_time_max = options.http1.idle_time_max;
   options.http2.forwards_pings = !from_.is_agent();
   options.http2.queue_bytes_max = SIZE_MAX;  // the share limits it
@@ -100,6 +97,7 @@ std::vector<HttpCall*> HttpCalls::running() const {
 
 void HttpCalls::go_away() {
   ending_ = true;
+  idle_entry_.reset();
   for (HttpCall* call : running()) call->go_away();
 }
 
@@ -142,6 +140,9 @@ void HttpCalls::on_request(std::unique_ptr<net::HttpStream> stream, net::HttpReq
     if (auto last = prepare_outbound(from_, head)) return stream->answer(std::move(*last), true);
   if (!head.upgrade.empty() && (names_http(head.upgrade) || from_.is_exposed())) head.upgrade.clear();
   if (from_.frontend.port != 0) follow_frontend();
+  if (idle_entry_) idle_entry_->set_busy();
+  else if (from_.is_agent() && !ending_ && !stream->has_own_connection())  // HTTP/1.1 cannot close without risking a request
+    idle_entry_.emplace(worker_.idle_connections(), [this] { ask_to_reconnect(); });
   add(std::move(stream), std::move(head), ends).start();
 }
 
@@ -206,6 +207,24 @@ Result<InboundSlot> HttpCalls::share_inbound_slot(const LocalInstance& instance)
   return taken;
 }
 
+Status HttpCalls::hold_service_slot(const net::HttpRequest& head) {
+  const bool counts = limited_ || (from_.is_agent() && (login_ || !head.upgrade.empty()));
+  return counts && !service_slot_ ? take_service_slot(false) : Status{};
+}
+
+Status HttpCalls::take_service_slot(bool force) {
+  MESH_TRY(slot, worker_.admission().take_slot({from_.caller, from_.destination, false, BudgetScope::Service}, force));
+  service_slot_ = std::move(slot);
+  return {};
+}
+
+void HttpCalls::on_idle() {
+  leave_flow_table();
+  if (login_) return;
+  service_slot_.reset();
+  if (idle_entry_) idle_entry_->set_idle();
+}
+
 void HttpCalls::learn(Duration took, MonoTime now) {
   if (upstream_ && upstream_->limits && upstream_->limits->adaptive) breaker_->answered(took, now);
 }
@@ -214,6 +233,8 @@ void HttpCalls::stop(const EndReport& why) {
   on_end_ = nullptr;
   on_switched_ = nullptr;
   leave_flow_table();
+  idle_entry_.reset();
+  service_slot_.reset();
   session_.reset();
   publish_completed();
   for (auto& call : std::exchange(calls_, {})) {
@@ -230,10 +251,8 @@ bool HttpCalls::limits_connections() const {
 }
 
 void HttpCalls::recheck() {
-  if (may_park_ && session_ && limits_connections()) {
-    may_park_ = false;
-    session_->shut_down(kNever);
-  }
+  const bool was_limited = std::exchange(limited_, from_.is_agent() && limits_connections());
+  if (limited_ && !was_limited && !service_slot_ && !calls_.empty()) CHECK(take_service_slot(true).ok());  // requests are older than the limit
   if (!from_.is_exposed())
     for (HttpCall* call : running()) call->recheck();
   // The client must reconnect, because the port may soon belong to another instance.
@@ -250,6 +269,7 @@ void HttpCalls::switched(const HttpCall& call, net::HttpConnection client, net::
   Switched out{std::move(client), std::move(server), call.service(), call.current().instance, {call.request().head.method_text, std::string(call.request().head.path()), {}, std::string(call.request().head.query())}, {}, {}, std::move(use), std::move(place)};
   out.websocket = net::is_websocket(call.request().head);
   out.inbound_slot = call.current().inbound_slot;
+  out.service_slot = std::move(service_slot_);
   if (call.current().dedicated != nullptr) out.peer = call.current().dedicated->peer();
   else if (from_.direction == Direction::Outbound && out.instance.empty())
     out.peer = worker_.http().agent(HttpPools::AgentKey::of(from_.source, out.service, call.instances().endpoint(), net::HttpPoolOptions::Version::Http1)).peer();
@@ -379,7 +399,7 @@ void HttpCalls::finished(const HttpCall& call, const EndReport& report) {
   if (usual) publish_after_sends(std::move(calls_.back()), took);
   else worker_.loop().defer(recycled([destroyed_later = std::move(calls_.back())] {}));
   calls_.pop_back();
-  if (calls_.empty()) leave_flow_table();
+  if (calls_.empty()) on_idle();
   if (session_ != nullptr || !on_end_) return;
   OnEnd done = std::move(on_end_);
   done(report);

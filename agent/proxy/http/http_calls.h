@@ -15,6 +15,7 @@
 
 #include "agent/proxy/auth/admission.h"
 #include "agent/proxy/http/call/http_call.h"
+#include "agent/proxy/limits/idle_connections.h"
 #include "agent/proxy/telemetry/metrics.h"
 #include "base/local_ptr.h"
 #include "base/telemetry/metrics.h"
@@ -41,6 +42,7 @@ class HttpCalls final : net::HttpServerObserver, OpenFlowTable::Requests {
     BreakerPlace place;
     bool websocket = false;
     InboundSlot inbound_slot{};
+    std::shared_ptr<void> service_slot{};
   };
   struct Totals {
     std::uint64_t requests = 0;
@@ -98,6 +100,9 @@ class HttpCalls final : net::HttpServerObserver, OpenFlowTable::Requests {
   [[nodiscard]] const std::shared_ptr<Breaker>& breaker() const { return breaker_; }  // set if upstream() has limits
   // As WorkerContext::take_inbound_slot(), but all requests of this connection to the instance share one slot.
   [[nodiscard]] Result<InboundSlot> share_inbound_slot(const LocalInstance& instance);
+  // Counts another agent's connection against limits.max_connections until it has no request left. An upgrade or a login
+  // occupies a connection to the application, so it counts until it ends, and also against the default limit. Error Overloaded.
+  [[nodiscard]] Status hold_service_slot(const net::HttpRequest& head);
   // Called for a request with NTLM or Negotiate credentials. http1: the client speaks HTTP/1.1.
   void bind_login(bool http1);
   [[nodiscard]] BoundLogin* login() const { return login_.get(); }  // null before that
@@ -135,6 +140,8 @@ class HttpCalls final : net::HttpServerObserver, OpenFlowTable::Requests {
   void go_away();
   void follow_frontend();
   [[nodiscard]] bool limits_connections() const;  // the service does
+  [[nodiscard]] Status take_service_slot(bool force);
+  void on_idle();
 
   // Once for each request, at its end: count(), then publish().
   void record(const HttpCall& call, const EndReport& report);
@@ -158,12 +165,14 @@ class HttpCalls final : net::HttpServerObserver, OpenFlowTable::Requests {
   LocalPtr<Completed> completed_;                 // null if there are none
   Totals totals_;
   bool ending_ = false;  // held, or shut down
-  bool may_park_ = false;  // the calling agent was told so
+  bool limited_ = false;  // the client is an agent, and limits_connections() at the last recheck
   bool sent_proxy_header_ = false;
   std::shared_ptr<const UpstreamTable> upstreams_;  // from which upstream_ is
   std::shared_ptr<const model::UpstreamSettings> upstream_;
   std::shared_ptr<Breaker> breaker_;  // with limits of upstream_
   std::vector<std::pair<std::string, InboundSlot::weak_type>> inbound_slots_;  // by instance ID
+  std::shared_ptr<void> service_slot_;
+  std::optional<IdleConnections::Entry> idle_entry_;  // from the first HTTP/2 request of an agent
   std::shared_ptr<net::StreamShare> share_;
   std::unique_ptr<BoundLogin> login_;
   std::unique_ptr<net::HttpServerSession> session_;

@@ -13,6 +13,11 @@ std::string share_name(const Party& party) { return party.outside ? party.caller
 
 std::string name_at_listener(const OutsideHolder& holder) { return holder.address + ' ' + holder.listener; }
 
+bool counts_at_host(const Party& party) { return !party.outside && party.scope != BudgetScope::Service; }
+
+// Connections outside the service's limit have a separate reserve for other callers.
+std::string callers_key(const Party& party) { return party.scope == BudgetScope::Host ? party.service + " (agents)" : party.service; }
+
 }  // namespace
 
 // ---- places ----
@@ -49,13 +54,15 @@ void Places::leave(const std::string& holder, std::size_t count) {
 // ---- connections ----
 
 Status ConnectionBudget::take(const Party& party, std::size_t service_max) {
+  const bool host_limits = counts_at_host(party) && service_max != kAnyway;
+  if (party.scope == BudgetScope::Host) service_max = kAnyway;
+  const std::string key = callers_key(party);
   return state_.change([&](State& state) -> Status {
-    Places& callers = state.callers[party.service];
+    Places& callers = state.callers[key];
     const std::size_t for_mesh = connections_max_ - std::min(connections_max_, state.listeners.taken());
-    const bool host_limits = !party.outside && service_max != kAnyway;
     const std::size_t by_host = host_limits ? callers.taken() + state.services.room_for(party.service, for_mesh) : kAnyway;
     if (callers.take(party.caller, std::min(service_max, by_host))) {
-      CHECK(party.outside || state.services.take(party.service, kAnyway));
+      CHECK(!counts_at_host(party) || state.services.take(party.service, kAnyway));
       return {};
     }
     Error full = service_max <= by_host
@@ -64,18 +71,19 @@ Status ConnectionBudget::take(const Party& party, std::size_t service_max) {
         : error(Code::Overloaded, "{} of the {} connections that this host allows are open, {} of them to {} and {} of those from {}; open fewer",
                 state.services.taken() + state.listeners.taken(), connections_max_, state.services.of(party.service), party.service,
                 callers.of(party.caller), party.caller);
-    if (callers.taken() == 0) state.callers.erase(party.service);
+    if (callers.taken() == 0) state.callers.erase(key);
     return full;
   });
 }
 
 void ConnectionBudget::leave(const Party& party) {
+  const std::string key = callers_key(party);
   state_.change([&](State& state) {
-    const auto callers = state.callers.find(party.service);
+    const auto callers = state.callers.find(key);
     CHECK(callers != state.callers.end(), "{} has no connection to leave", party.service);
     callers->second.leave(party.caller);
     if (callers->second.taken() == 0) state.callers.erase(callers);
-    if (!party.outside) state.services.leave(party.service);
+    if (counts_at_host(party)) state.services.leave(party.service);
   });
 }
 

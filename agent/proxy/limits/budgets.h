@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <map>
 #include <memory>
 #include <string>
@@ -23,10 +24,15 @@
 
 namespace mesh::proxy {
 
+// The limits that a connection counts against. Another agent's HTTP connection always counts against the host's,
+// but against the service's only while it is in use: see HttpCalls::hold_service_slot().
+enum class BudgetScope : std::uint8_t { Both, Host, Service };
+
 struct Party {
   std::string caller;   // proven name; programs that are no service by their user as well
   std::string service;  // empty: none
   bool outside = false;  // an ingress client, whose connection take_outside() has counted
+  BudgetScope scope = BudgetScope::Both;
   [[nodiscard]] std::string name() const { return caller + " to " + service; }
 };
 

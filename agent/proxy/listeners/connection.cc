@@ -64,9 +64,9 @@ Connection::Connection(ConnectionTable& table, Direction direction)
 
 Connection::~Connection() = default;
 
-Status Connection::admit(const ServiceName& service, std::string_view client, bool anyway) {
+Status Connection::admit(const ServiceName& service, std::string_view client, bool anyway, BudgetScope scope) {
   destination_ = service;
-  Party party{source_.budget_name(), service, ingress_client_ != nullptr};
+  Party party{source_.budget_name(), service, ingress_client_ != nullptr, scope};
   party.caller += client;
   MESH_TRY_STATUS(worker_.admit(party, anyway));
   party_ = std::move(party);
@@ -214,6 +214,7 @@ void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteSt
         use_ = std::move(switched.use);
         upstream_place_ = std::move(switched.place);
         inbound_slot_ = std::move(switched.inbound_slot);
+        service_slot_ = std::move(switched.service_slot);
         start_relay(std::move(switched.client.stream), std::move(switched.server.stream),
                     {.for_source = switched.server.early, .for_destination = switched.client.early, .source_ended = switched.client.ended, .websocket = switched.websocket},
                     switched.timeouts);
@@ -428,7 +429,8 @@ void Connection::take_state(const ConnectionState& before, const net::Endpoint& 
     ingress_client_ = std::make_shared<IngressClient>(worker_.ingress(), source_.text(), listener.ok() ? *listener : net::Address{}, client.address().ip);
     CHECK(!ingress_client_->admit(IngressClient::Checks::None));
   }
-  CHECK(admit(ServiceName::parse(before.destination), ingress_client_ ? outside_client(client) : std::string(), true).ok());  // what flows is not cut by a limit for new ones
+  const BudgetScope scope = direction_ == Direction::Inbound && before.http && !before.direct ? BudgetScope::Host : BudgetScope::Both;
+  CHECK(admit(ServiceName::parse(before.destination), ingress_client_ ? outside_client(client) : std::string(), true, scope).ok());  // what flows is not cut by a limit for new ones
   if (!before.direct) return;
   direct_ = std::make_shared<const DirectTarget>(*before.direct);
   destination_ = ServiceName::local(direct_->service);
@@ -514,6 +516,7 @@ void Connection::finish(EndReport report) {
   finished_ = true;
   open_flow_.reset();
   inbound_slot_.reset();
+  service_slot_.reset();
   table_.rounds().leave(*this);
   if (http_) {
     http_->stop(report);

@@ -92,7 +92,7 @@ class Connection : private Rounds::Visited {
   [[nodiscard]] std::string_view peer_node_id() const { return peer_ ? std::string_view(peer_->node_id) : std::string_view(); }
   // Takes a place of the caller's budget at the service. Error Overloaded. Once.
   // `client` gives one user or network behind source_ a separate budget, such as " uid 7".
-  [[nodiscard]] Status admit(const ServiceName& service, std::string_view client = {}, bool anyway = false);
+  [[nodiscard]] Status admit(const ServiceName& service, std::string_view client = {}, bool anyway = false, BudgetScope scope = BudgetScope::Both);
   // The `client` of admit() for an ingress client.
   [[nodiscard]] static std::string outside_client(const net::Endpoint& address);
   // From here on recheck() holds the connection to policy: destination_ is the service, instance_ one of this node.
@@ -136,6 +136,7 @@ class Connection : private Rounds::Visited {
   Party party_;              // what it counts for, once admitted
   BreakerPlace upstream_place_;  // as a connection, or as the request that ended its HTTP
   InboundSlot inbound_slot_;
+  std::shared_ptr<void> service_slot_;  // of the request that ended its HTTP; see HttpCalls::hold_service_slot()
   InstanceUse use_;              // outbound, while bytes flow
   SessionTable::Hold session_;   // likewise, of pinned_, if the service has port ranges
   std::shared_ptr<const Outsider> outsider_;  // null: it has come by no ingress

@@ -154,10 +154,10 @@ void InboundConnection::read_peer() {
   stream_->forget_handshake();
   trust_.reset();
   if (!http) return await_preface(names->service, {});
-  const Status place = admit(names->service);
+  const Status place = admit(names->service, {}, false, BudgetScope::Host);
   no_longer_pending();
   if (place.ok()) return serve_http({}, std::move(stream_));
-  CHECK(admit(names->service, {}, true).ok());
+  CHECK(admit(names->service, {}, true, BudgetScope::Host).ok());
   refuse_http({ReasonCode::Overloaded, place.error().message, {}}, std::move(stream_));
 }
 

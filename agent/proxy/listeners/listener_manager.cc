@@ -201,6 +201,7 @@ bool ListenerManager::admit(Direction direction, net::Stream& stream) {
   Places& pending = table_.pending();
   const net::Endpoint& from = stream.remote();
   metrics.accepted(direction);
+  worker_.idle_connections().make_room();
   const std::size_t open = metrics.families().open_now;
   if (open <= worker_.limits().connections_max &&
       (direction == Direction::Outbound || table_.take_pending(host_of(from))))

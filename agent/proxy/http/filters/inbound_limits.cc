@@ -1,6 +1,7 @@
 // An instance's port, limits and timeouts, and its service's rate limits.
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/worker_context.h"
+#include "base/telemetry/log.h"
 
 namespace mesh::proxy {
 namespace {
@@ -17,6 +18,11 @@ Verdict limit_inbound(FilterContext& context) {
         fmt::format("the request headers exceed {} KiB (max_request_headers_kb)", limits.headers_kib_max),
         431);
   if (stage == nullptr) return std::nullopt;
+  if (const Status slot = stage->connection.hold_service_slot(head); !slot.ok()) {
+    LOG_INFO("request rejected", {"source", context.from.source.text()}, {"destination", instance.service},
+             {"reason", enum_text(model::ReasonCode::Overloaded)}, {"text", slot.error().message});
+    return EndReport{model::ReasonCode::Overloaded, slot.error().message, {}};
+  }
   if (limits.connections_max != 0) {
     // A request to an HTTP/1.1 application occupies a connection, whichever protocol the caller speaks.
     auto slot = protocol_of(instance, stage->port) == model::Protocol::Http
