@@ -1,12 +1,12 @@
 // Carries one small request at a time between two agents, without an nghttp2 session. On a host with many
-// quiet connections, those sessions would hold most of the memory, and would never be in the CPU's cache.
+// quiet connections, those sessions would use most of the memory, and would never be in the CPU's cache.
 //
 // The fast path handles only pings and the messages of whole_message.h. Everything else, such as a second
 // request, a reset or a GOAWAY, calls Http2Core::nghttp2(). That leaves the fast path: it creates a session
-// and replays enough for that to continue the connection and its open stream. Each end leaves on its own,
-// because the frames are ordinary HTTP/2 either way. See docs/internals/formats/http.md for how they enter.
+// and replays the settings, the windows and the last stream into it. Each end leaves independently, because
+// the frames are ordinary HTTP/2 either way. docs/internals/formats/http.md describes how they enter.
 //
-// A message does not count as held input, because it is no larger than the connection's own allowance.
+// A received body is not charged to the window budget. A connection has only one, of at most 16,000 bytes.
 #pragma once
 
 #include <array>
@@ -28,9 +28,9 @@ class FastPath {
 
   [[nodiscard]] bool is_enabled() const { return enabled_; }
   [[nodiscard]] bool is_active() const { return active_; }
-  // nghttp2's callbacks must do nothing meanwhile.
+  // nghttp2's callbacks must ignore replayed frames.
   [[nodiscard]] bool is_replaying() const { return replaying_; }
-  // In either state. REQUIRES a setting that a replay restores.
+  // Works on and off the fast path. REQUIRES a setting that a replay restores.
   [[nodiscard]] std::uint32_t peer_setting(std::int32_t id) const;
 
   // ---- entering and leaving ----
@@ -40,7 +40,7 @@ class FastPath {
     policy_.on_stream_closed(state.local_ended && state.remote_ended);
   }
   void on_settings_acknowledged() { awaits_acknowledgment_ = false; }
-  // Whether enter_if_due() is worth a flush.
+  // Whether to schedule a flush, which calls enter_if_due().
   [[nodiscard]] bool is_due() const;
   void enter_if_due();
   // REQUIRES is_active().
@@ -48,14 +48,14 @@ class FastPath {
 
   // ---- input ----
 
-  // Handles the first frames. Returns their size, or 0 if they are for nghttp2.
+  // Handles the next message or control frame. Returns its size, or 0 if nghttp2 must handle it.
   [[nodiscard]] std::size_t receive(ByteView input);
-  // Returns how much of the input nghttp2 must get next.
+  // Returns how many bytes to give to nghttp2 before the next call of receive().
   [[nodiscard]] std::size_t pass_over(ByteView input);
 
   // ---- output: 0 or false means that nghttp2 must do it ----
 
-  // Both keep the headers until flush() knows whether the message is whole. A request gets its stream ID.
+  // Both store the headers until flush() knows whether the message is complete. Returns the stream ID.
   [[nodiscard]] std::int32_t hold_request(Http2HeaderList headers, bool ends);
   [[nodiscard]] bool hold_response(Http2HeaderList headers, bool ends);
   [[nodiscard]] bool flush();

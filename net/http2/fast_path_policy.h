@@ -23,16 +23,16 @@ class FastPathPolicy {
     else if (not_before_ == kNever)
       not_before_ = now;
   }
-  // After a reset, the server's headers may still be on their way, and only the present HPACK table can
-  // decode them. The response to a later request proves that they have passed.
+  // After a reset, the server's headers may still be in flight, and only the current HPACK table can decode
+  // them. The response to a later request proves that they have arrived.
   void on_stream_closed(bool complete) {
     settled_ = complete && (settled_ || alone_);
     ++served_;
   }
 
-  // The client decides.
+  // Client: whether to enter.
   [[nodiscard]] bool is_due(MonoTime now) const { return settled_ && now >= not_before_; }
-  // A new nghttp2 session has fresh limits on resets, so the server does not follow at any rate.
+  // Server: whether to follow a client that enters. This limits the rate of new nghttp2 sessions.
   [[nodiscard]] bool may_follow(MonoTime now) const { return now >= follow_at_; }
 
   void on_entered(MonoTime now) {

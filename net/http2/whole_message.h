@@ -2,7 +2,7 @@
 // field is a literal that HPACK neither compresses nor stores (RFC 7541 section 6.2.2), so writing and
 // reading need no state, and any HTTP/2 implementation can read the result.
 //
-// The reader rejects nothing. It declines whatever is unusual, and nghttp2 then judges the same bytes. Pure.
+// The reader reports no errors. It declines anything unusual, which nghttp2 then validates. No I/O.
 #pragma once
 
 #include <array>
@@ -29,7 +29,7 @@ struct FrameHeader {
 
   // REQUIRES kFrameHeaderBytes of input.
   [[nodiscard]] static FrameHeader read(ByteView input);
-  // Returns the end.
+  // Returns the end of the written bytes.
   char* write(char* to) const;
 };
 
@@ -41,15 +41,15 @@ struct OutgoingMessage {
 };
 using MessageBuffer = std::array<char, kWholeMessageBytesMax>;
 
-// Returns the frames, which lie in `buffer`, or nothing if the message exceeds a limit.
+// Returns the frames, which point into `buffer`, or an empty view if the message exceeds a limit.
 [[nodiscard]] ByteView write_whole_message(const OutgoingMessage& message, MessageBuffer& buffer);
 
 struct WholeMessage {
   std::size_t frame_bytes = 0;
   std::int32_t stream = 0;
   HttpHeaders headers{};
-  bool headers_end = false;  // the stream
-  ByteView body{};           // in the input
+  bool headers_end = false;  // the headers end the stream
+  ByteView body{};           // points into the input
   HttpHeaders trailers{};
 };
 
@@ -58,12 +58,12 @@ struct WholeMessage {
 // Likewise for a final response. `check` is that of a stream that has received nothing.
 [[nodiscard]] std::optional<WholeMessage> read_whole_response(ByteView input, ResponseCheck check);
 
-// Follows the frame boundaries of input that comes in arbitrary pieces.
+// Tracks the frame boundaries of input that arrives in arbitrary pieces.
 class FrameScanner {
  public:
   explicit FrameScanner(std::size_t preface_bytes) : skip_(static_cast<std::uint32_t>(preface_bytes)) {}
 
-  // Passes over `input` up to a frame that equals `stop`, unless it is the first. Returns the bytes passed.
+  // Skips `input` up to the next frame that equals `stop`, ignoring one at its start. Returns the count.
   [[nodiscard]] std::size_t advance(ByteView input, ByteView stop);
   [[nodiscard]] bool is_between_frames() const { return skip_ == 0 && length_bytes_ == 0; }
 

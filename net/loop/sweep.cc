@@ -22,7 +22,7 @@ SweptTimer::SweptTimer(Loop& loop, std::function<void()> on_fire)
     : loop_(loop), on_fire_(std::move(on_fire)) {}
 
 SweptTimer::~SweptTimer() {
-  if (is_filed()) stop();
+  if (is_scheduled()) stop();
 }
 
 void SweptTimer::start_at(MonoTime deadline) {
@@ -30,7 +30,7 @@ void SweptTimer::start_at(MonoTime deadline) {
   Sweep& sweep = loop_.sweep();
   const MonoTime now = loop_.now();
   // A stopped Timer would still wake the loop.
-  if (sweep.wheel_.file(*this, deadline, now) || deadline == kNever)
+  if (sweep.wheel_.schedule(*this, deadline, now) || deadline == kNever)
     exact_.reset();
   else
     start_exact();

@@ -1,6 +1,5 @@
-// Timers for the many connections of a loop, which move their deadlines with each request and seldom reach
-// them. They wait in a TimerWheel instead of libuv's heap, and one sweep handles all those of a second.
-// Loop thread only.
+// Timers for connections, whose deadlines move with each request and seldom expire. They are stored in a
+// TimerWheel instead of libuv's heap, and one sweep handles all timers of the same second. Loop thread only.
 #pragma once
 
 #include <cstddef>
@@ -13,8 +12,8 @@
 
 namespace mesh::net {
 
-// Keeps the promises of a Timer, except that overdue timers fire in any order. A deadline from sweep_time()
-// needs no wake-up of its own.
+// Behaves like a Timer, except that overdue timers fire in any order. Deadlines from sweep_time() share one
+// wake-up.
 class SweptTimer : TimerWheel::Entry {
  public:
   SweptTimer(Loop& loop, std::function<void()> on_fire);
@@ -36,7 +35,7 @@ class SweptTimer : TimerWheel::Entry {
   Loop& loop_;
   std::function<void()> on_fire_;
   MonoTime deadline_ = kNever;
-  std::optional<Timer> exact_;  // for a deadline that the wheel does not take
+  std::optional<Timer> exact_;  // for a deadline that the wheel cannot hold
 };
 
 // One for each loop; see Loop::sweep().

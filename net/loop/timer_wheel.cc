@@ -15,7 +15,7 @@ std::uint8_t wheel_slot_of(MonoTime time) {
 
 }  // namespace
 
-bool TimerWheel::file(Entry& entry, MonoTime deadline, MonoTime now) {
+bool TimerWheel::schedule(Entry& entry, MonoTime deadline, MonoTime now) {
   remove(entry);
   const std::int64_t ahead = second_of(deadline) - second_of(now);
   if (ahead <= 0 || ahead >= kSlots) return false;
@@ -33,7 +33,7 @@ bool TimerWheel::file(Entry& entry, MonoTime deadline, MonoTime now) {
 }
 
 void TimerWheel::remove(Entry& entry) {
-  if (!entry.is_filed()) return;
+  if (!entry.is_scheduled()) return;
   const std::uint8_t number = entry.slot_;
   Slot& slot = slots_[number];
   (entry.previous_ == nullptr ? slot.first : entry.previous_->next_) = entry.next_;

@@ -1,4 +1,4 @@
-// Files deadlines by their second, so that setting or moving one costs the same however many there are.
+// A timer wheel with one slot per second, in which setting or moving a deadline takes constant time.
 // The class does no I/O. `Sweep` drives it.
 #pragma once
 
@@ -23,7 +23,7 @@ class TimerWheel {
   // It must be removed before it is destroyed.
   class Entry {
    public:
-    [[nodiscard]] bool is_filed() const { return slot_ != kSlots; }
+    [[nodiscard]] bool is_scheduled() const { return slot_ != kSlots; }
 
    private:
     friend class TimerWheel;
@@ -32,13 +32,13 @@ class TimerWheel {
     std::uint8_t slot_ = kSlots;
   };
 
-  // Files or moves the entry. Returns false and removes it if the deadline is in the current second or about
-  // a minute away or more.
-  [[nodiscard]] bool file(Entry& entry, MonoTime deadline, MonoTime now);
-  // Does nothing if the entry is not filed.
+  // Adds or moves the entry. Returns false and removes it if the wheel cannot hold the deadline, which must
+  // be after the current second and less than kSlots seconds ahead.
+  [[nodiscard]] bool schedule(Entry& entry, MonoTime deadline, MonoTime now);
+  // Does nothing if the entry is not scheduled.
   void remove(Entry& entry);
 
-  // Not after any entry's deadline, and in the same second as the first one.
+  // A lower bound of the earliest deadline, in the same second.
   [[nodiscard]] MonoTime next_deadline() const { return next_deadline_; }
   // Removes one entry of the second that next_deadline() is in, or returns null if that time has not come.
   // The entry's own deadline may be later in that second.

@@ -1,6 +1,6 @@
-// What is open on one worker, kept so that listing its flows visits no idle connection. Connections are
+// Tracks the open flows of one worker, so that listing them visits no idle connection. Connections are
 // counted by flow when they are admitted, and only HTTP connections with a request in flight are visited.
-// Worker loop only, unless a method says otherwise.
+// Worker loop only, except where noted.
 #pragma once
 
 #include <atomic>
@@ -17,12 +17,12 @@ namespace mesh::proxy {
 class OpenFlowTable {
   struct Held {
     std::size_t count = 0;
-    bool is_remote = false;  // the caller
+    bool is_remote = false;  // the caller is in another site
   };
   using HeldFlows = std::map<model::FlowKey, Held>;
 
  public:
-  // Keeps the flow of one connection listed. The table outlives it, or it is reset first.
+  // Keeps the flow of one connection listed. Reset or destroy it before the table.
   class Hold {
    public:
     Hold() = default;
@@ -30,7 +30,7 @@ class OpenFlowTable {
     Hold(const Hold&) = delete;
     Hold& operator=(const Hold&) = delete;
 
-    // Replaces the flow that it had.
+    // Replaces the previous flow.
     void set(OpenFlowTable& table, const model::CallerName& source, std::string_view destination,
              bool granted, FlowRequest request = {});
     void reset();
@@ -50,7 +50,7 @@ class OpenFlowTable {
     Requests& operator=(const Requests&) = delete;
 
     virtual void add_open_flows(OpenFlows& flows) const = 0;
-    // Both may be repeated. The table outlives this, or is left first.
+    // Both are idempotent. Leave before the table is destroyed.
     void join_flow_table(OpenFlowTable& table);
     void leave_flow_table();
 
@@ -62,7 +62,7 @@ class OpenFlowTable {
   [[nodiscard]] OpenFlows list();
   // Any thread. If false, list() would return what it returned last.
   [[nodiscard]] bool may_have_changed() const { return changed_.load(std::memory_order_relaxed); }
-  // Where the thread that collects the lists caches the last one. Only that thread uses the value.
+  // The collecting thread's cache of the last list. Only that thread uses the value.
   [[nodiscard]] const std::shared_ptr<OpenFlows>& collected() const { return collected_; }
 
  private:

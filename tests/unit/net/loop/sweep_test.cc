@@ -23,13 +23,13 @@ TEST_CASE("sweep time: a long delay ends on a whole second, and never late") {
 TEST_CASE("timer wheel: it takes deadlines from the next second up to about a minute") {
   TimerWheel wheel;
   TimerWheel::Entry entry;
-  EXPECT_FALSE(wheel.file(entry, kStart + milliseconds(999), kStart));
-  EXPECT(wheel.file(entry, kStart + seconds(1), kStart + milliseconds(999)));
-  EXPECT(wheel.file(entry, kStart + milliseconds(63'999), kStart));
+  EXPECT_FALSE(wheel.schedule(entry, kStart + milliseconds(999), kStart));
+  EXPECT(wheel.schedule(entry, kStart + seconds(1), kStart + milliseconds(999)));
+  EXPECT(wheel.schedule(entry, kStart + milliseconds(63'999), kStart));
   EXPECT(wheel.next_deadline() == kStart + milliseconds(63'999));
   for (const MonoTime deadline : {kStart - seconds(1), kStart + seconds(64), kNever}) {
-    EXPECT_FALSE(wheel.file(entry, deadline, kStart));
-    EXPECT_FALSE(entry.is_filed());
+    EXPECT_FALSE(wheel.schedule(entry, deadline, kStart));
+    EXPECT_FALSE(entry.is_scheduled());
     EXPECT(wheel.next_deadline() == kNever);
   }
 }
@@ -38,11 +38,11 @@ TEST_CASE("timer wheel: after a long pause, a slot does not mix two seconds") {
   TimerWheel wheel;
   TimerWheel::Entry overdue;
   TimerWheel::Entry later;
-  REQUIRE(wheel.file(overdue, kStart + seconds(1), kStart));
+  REQUIRE(wheel.schedule(overdue, kStart + seconds(1), kStart));
   const MonoTime now = kStart + seconds(60);
-  EXPECT_FALSE(wheel.file(later, kStart + seconds(65), now));
+  EXPECT_FALSE(wheel.schedule(later, kStart + seconds(65), now));
   EXPECT(wheel.pop(now) == &overdue);
-  EXPECT(wheel.file(later, kStart + seconds(65), now));
+  EXPECT(wheel.schedule(later, kStart + seconds(65), now));
   EXPECT(wheel.pop(now) == nullptr);
 }
 
@@ -51,22 +51,22 @@ TEST_CASE("timer wheel: under random changes, no entry is missed or returned bef
   const auto up_to = [&rng](std::uint64_t millis) { return milliseconds(rng.below(millis)); };
   TimerWheel wheel;
   std::array<TimerWheel::Entry, 50> entries;
-  std::map<const TimerWheel::Entry*, MonoTime> filed;
+  std::map<const TimerWheel::Entry*, MonoTime> scheduled;
   MonoTime now = kStart;
   std::size_t popped = 0;
   for (int step = 0; step < 5'000; ++step) {
     TimerWheel::Entry& entry = entries[rng.below(entries.size())];
     const MonoTime deadline = now + up_to(step % 4 == 0 ? 80'000 : 6'000);
-    filed.erase(&entry);
-    if (wheel.file(entry, deadline, now)) filed[&entry] = deadline;
+    scheduled.erase(&entry);
+    if (wheel.schedule(entry, deadline, now)) scheduled[&entry] = deadline;
     now += up_to(step % 500 == 0 ? 200'000 : 100);
     while (const TimerWheel::Entry* due = wheel.pop(now)) {
-      REQUIRE(filed.contains(due));
-      REQUIRE(std::chrono::floor<seconds>(filed[due]) <= now);
-      filed.erase(due);
+      REQUIRE(scheduled.contains(due));
+      REQUIRE(std::chrono::floor<seconds>(scheduled[due]) <= now);
+      scheduled.erase(due);
       ++popped;
     }
-    for (const auto& [waiting, time] : filed) REQUIRE(time >= wheel.next_deadline());
+    for (const auto& [waiting, time] : scheduled) REQUIRE(time >= wheel.next_deadline());
   }
   EXPECT_GT(popped, 1'000U);
 }
