@@ -88,6 +88,13 @@ void FastPath::on_stream_opened() {
   if (enabled_) policy_.on_stream_opened(core_.states.size(), core_.loop.turn_began());
 }
 
+void FastPath::on_stream_closed(const Http2StreamState& state) {
+  policy_.on_stream_closed(state.local_ended && state.remote_ended);
+  if (!enabled_ || !state.reset_by_peer) return;
+  const Duration cost = Duration(seconds(1)) / std::max(core_.options.resets_per_second, 1U);
+  policy_.on_reset_by_peer(core_.loop.turn_began(), cost);
+}
+
 bool FastPath::is_due() const {
   return enabled_ && !active_ && core_.states.empty() && is_client() && core_.peer.has_fast_path() &&
          policy_.is_due(core_.loop.turn_began());

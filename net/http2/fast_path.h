@@ -36,9 +36,7 @@ class FastPath {
   // ---- entering and leaving ----
 
   void on_stream_opened();
-  void on_stream_closed(const Http2StreamState& state) {
-    policy_.on_stream_closed(state.local_ended && state.remote_ended);
-  }
+  void on_stream_closed(const Http2StreamState& state);
   void on_settings_acknowledged() { awaits_acknowledgment_ = false; }
   // Whether to schedule a flush, which calls enter_if_due().
   [[nodiscard]] bool is_due() const;

@@ -29,6 +29,9 @@ class FastPathPolicy {
     settled_ = complete && (settled_ || alone_);
     ++served_;
   }
+  // A new nghttp2 session has a full allowance of resets, so the server first waits until the current
+  // allowance would have refilled. `cost` is the refill time of one reset.
+  void on_reset_by_peer(MonoTime now, Duration cost) { follow_at_ = std::max(follow_at_, now) + cost; }
 
   // Client: whether to enter.
   [[nodiscard]] bool is_due(MonoTime now) const { return settled_ && now >= not_before_; }

@@ -221,6 +221,24 @@ TEST_CASE("fast path: an observer may destroy its session in any callback") {
     }
 }
 
+TEST_CASE("fast path: entering does not renew the allowance of resets") {
+  Http2Options options = agent_options();
+  options.resets_burst = 10;
+  options.resets_per_second = 1;
+  RawPeer peer(options);
+  peer.feed(frame(kSettings, kAck, 0, "") + frame(kWindow, 0, 0, number(1 << 22)));
+  std::uint32_t id = 1;
+  const auto cancel_requests = [&] {
+    for (std::uint32_t n = 1; n < options.resets_burst; ++n, id += 2)
+      peer.feed(frame(kHeaders, kEnd | kEndHeaders, id, get()) + frame(kReset, 0, id, number(8)));
+  };
+  cancel_requests();
+  EXPECT_EQ(refusal_in(peer.output), "");
+  peer.feed(kEntry);
+  cancel_requests();
+  EXPECT_EQ(refusal_in(peer.output), "goaway 2");
+}
+
 // Random calls and deliveries on a connection that has served one request.
 class Script {
  public:
