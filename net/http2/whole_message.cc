@@ -194,9 +194,12 @@ std::optional<WholeMessage> read_whole_request(ByteView input) {
   const auto fields = message.headers.fields();
   const ByteView method = fields[0].second;
   const ByteView path = fields[2].second;
+  const ByteView authority = fields[3].second;
+  // Newer versions of nghttp2 reject this, although nghttp2_check_authority() still accepts it.
+  if (authority.find('@') != ByteView::npos) return std::nullopt;
   const bool valid = passes(nghttp2_check_method, method) && method != "CONNECT" &&
                      fields[1].second == "http" && path.starts_with('/') &&
-                     passes(nghttp2_check_path, path) && passes(nghttp2_check_authority, fields[3].second) &&
+                     passes(nghttp2_check_path, path) && passes(nghttp2_check_authority, authority) &&
                      has_only_harmless_fields(message.headers, message.body.size());
   if (!valid) return std::nullopt;
   return message;

@@ -345,6 +345,7 @@ TEST_CASE("fast path: an unusual request gets nghttp2's verdict") {
                               with_body(pseudo("GET", "/a b", "x")),
                               with_body(pseudo("GET", "a", "x")),
                               with_body(pseudo("GET", "/", "x/y")),
+                              with_body(pseudo("GET", "/", "user@x")),
                               with_body(pseudo("GET", "/", "")),
                               with_body(get() + Bytes("\0\5x", 3)),
                               frame(kHeaders, kEnd | kEndHeaders, 1, get() + length),
