@@ -258,7 +258,7 @@ std::size_t FastPath::receive_request(ByteView input) {
   state->head_received = state->last_frame = true;
   const bool ends = message->headers_end;
   core_.observer->on_request(std::make_unique<Http2Stream>(state), {std::move(message->headers), ends}, ends);
-  deliver_rest(state, *message);
+  if (!core_.over) deliver_rest(state, *message);
   return message->frame_bytes;
 }
 

@@ -221,6 +221,19 @@ TEST_CASE("fast path: an observer may destroy its session in any callback") {
     }
 }
 
+TEST_CASE("fast path: a stream gets no body after its session was destroyed in on_request") {
+  Link link;
+  link.exchange();
+  link.server.on_each = [&](StreamRecord& served) {
+    link.server.session.reset();  // this may free the input
+    served.stream->set_observer(&served);
+  };
+  link.request(100);
+  link.run();
+  REQUIRE_EQ(link.server.requests.size(), 2U);
+  EXPECT_EQ(link.server.requests.back()->body, "");
+}
+
 TEST_CASE("fast path: entering does not renew the allowance of resets") {
   Http2Options options = agent_options();
   options.resets_burst = 10;
