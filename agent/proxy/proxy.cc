@@ -229,7 +229,7 @@ void Proxy::take_flows(const net::LoopRef& where, const std::function<void(FlowT
       open->append_to(taken, wall_now());
       if (!taken.flows.empty() || taken.left_out != 0) take(std::move(taken));
     };
-    if (!admission.flows().has_more() && !admission.open_flows().may_have_changed()) {  // the worker may sleep on
+    if (!admission.flows().has_more() && !admission.open_flows().may_have_changed()) {  // no need to wake the worker
       if (!admission.open_flows().collected()->empty()) (void)where.post([report] { report({}, {}); });
       continue;
     }

@@ -30,7 +30,7 @@ constexpr std::array<std::int32_t, 6> kReplayedSettingIds = {
     NGHTTP2_SETTINGS_MAX_FRAME_SIZE,          NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE,
     NGHTTP2_SETTINGS_ENABLE_CONNECT_PROTOCOL, NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES};
 
-// The fast path sends no WINDOW_UPDATE. Below this, it leaves that to nghttp2.
+// The fast path sends no WINDOW_UPDATE, so it ends before a connection window falls below this.
 constexpr std::int32_t kFastPathWindowBytesMin = 1024 * 1024;
 constexpr std::int32_t kFastPathStreamIdMax = 1 << 30;
 
@@ -122,7 +122,7 @@ void FastPath::enter_if_due() {
   write(kEntryFrame);
 }
 
-// A server that cannot follow gives the frame to nghttp2, and stays on that.
+// A server that cannot follow gives the frame to nghttp2, and keeps its session.
 std::size_t FastPath::receive_entry() {
   const bool follows = active_ ? core_.states.empty() && can_write()
                                : policy_.may_follow(core_.loop.turn_began()) && can_enter();
