@@ -55,7 +55,7 @@ net_lib = static_library('net',
   kwargs: net_kwargs)
 net_http_lib = static_library('net_http',
   'http/header_case.cc',
-  'http/grpc_web.cc', 'http/headers.cc', 'http/http_any.cc', 'http/http1_client.cc', 'http/http1_server.cc', 'http/http1_stream.cc', 'http/http2.cc', 'http/pool.cc', 'http/websocket.cc',
+  'http/grpc_web.cc', 'http/headers.cc', 'http/http_any.cc', 'http/http1_client.cc', 'http/http1_server.cc', 'http/http1_stream.cc', 'http/http2.cc', 'http/keep_alive.cc', 'http/keep_alive_policy.cc', 'http/pool.cc', 'http/websocket.cc',
   kwargs: net_kwargs)
 net_http_adapters_lib = static_library('net_http_adapters',
   'http/client.cc', 'http/clients.cc', 'http/exchange.cc', 'http/server.cc', 'http/server_connection.cc',

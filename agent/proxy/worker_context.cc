@@ -13,6 +13,7 @@ WorkerContext::WorkerContext(net::Loop& loop, const WorkerOptions& options, net:
       budgets_(budgets),
       rng_(options.seed) {
   http().set_window_budget({budgets.queue, &budgets.queue->windows});
+  http().set_keep_alive_table(budgets.keep_alive);
   record_tls_failures(budgets.tls_failures);
 }
 

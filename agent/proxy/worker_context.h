@@ -53,9 +53,11 @@ struct SharedBudgets {
   explicit SharedBudgets(const ProxyLimits& limits, std::size_t workers = 1, std::uint64_t seed = 1)
       : connections(limits.connections_max),
         queue(std::make_shared<net::QueueBudget>(limits.queued_bytes_max, workers)),
+        keep_alive(make_keep_alive_table(limits)),
         client_rates(seed) {}
   ConnectionBudget connections;
   std::shared_ptr<net::QueueBudget> queue;
+  std::shared_ptr<net::KeepAliveTable> keep_alive;
   ClientRates client_rates;
   RequestRates request_rates;
   ClusterRates cluster_rates;

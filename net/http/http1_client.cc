@@ -185,6 +185,7 @@ void ClientCore::head_arrived() {
   HttpResponse head = parser.take_head();
   if (head.status == 101 && !upgrading) return broken(error(Code::Corrupt, "the server switched protocols without an upgrade request"));
   const std::string_view upgrade = head.headers.get("upgrade").value_or("");
+  if (head.status >= 200 && observer != nullptr) observer->on_response(head.headers);
   dropped = drop_connection_headers(head.headers);
   if (head.status < 200 || head.status == 204) head.headers.remove("content-length");  // RFC 9110 section 8.6
   head_seen = head.status >= 200;

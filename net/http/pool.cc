@@ -4,7 +4,9 @@
 #include <cstring>
 
 #include "net/http/headers.h"
+#include "net/http/keep_alive.h"
 #include "net/loop/loop.h"
+#include "net/loop/sweep.h"
 
 namespace mesh::net {
 
@@ -118,7 +120,7 @@ class WaitingStream final : public HttpStream {
 
 }  // namespace
 
-struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
+struct HttpClientPool::Core final : KeepAliveObserver, std::enable_shared_from_this<Core> {
   struct Kept;
   using Sessions = std::list<std::unique_ptr<Kept>>;
   struct Kept final : HttpClientObserver {
@@ -127,6 +129,9 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
       session = http2 ? ask_by_http2(std::move(stream), pool.options.http2, *this) : ask_by_http1(std::move(stream), pool.options.http1, *this);
     }
     void on_free() override { pool.freed(*this); }
+    void on_response(const HttpHeaders& headers) override {
+      if (lease) lease->on_response(headers);
+    }
     void on_silence() override { pool.silent = true; }
     void on_closed(const Status& why) override { pool.closed(*this, why); }
     [[nodiscard]] bool may_park() const override { return pool.is_last(*this); }
@@ -136,13 +141,18 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
       return wish == Sharing::Any && *mark.lock() != Sharing::None;
     }
     [[nodiscard]] bool awaits_limit() const { return cautious && !session->knows_upgrades(); }
+    [[nodiscard]] bool is_witness() const { return lease && lease->is_witness(); }
+    [[nodiscard]] MonoTime expires_at() const { return idle_since + pool.options.idle_time_max; }
+    [[nodiscard]] bool expired() const { return outlasts || pool.loop.turn_began() >= expires_at(); }
 
     Core& pool;
     std::unique_ptr<HttpClientSession> session;
+    std::unique_ptr<KeepAliveLease> lease;  // with options.server
     Sessions::iterator place;
     std::weak_ptr<Sharing> mark;  // the strictest wish of its requests, which own it
     MonoTime idle_since;
     bool closing = false;
+    bool outlasts = false;  // its lease has kept it beyond expires_at()
     bool cautious = pool.options.await_stream_limit;
     bool aged = false;  // used only if no other connection is free
     MonoTime renew_at = idle_since + pool.options.age_max;
@@ -157,11 +167,12 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   [[nodiscard]] bool waits_for_settings() const;
   [[nodiscard]] bool is_last(const Kept& one) const;
   [[nodiscard]] Kept* find_open(Http2Load load) const;
+  [[nodiscard]] Kept* reuse_expired(bool repeatable);
   std::unique_ptr<HttpStream> ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   void forget_abandoned();
   void connect_more();
-  void connect_one();
+  void connect_one(KeepAliveLease::Purpose purpose = KeepAliveLease::Purpose::Request);
   void renew(Kept& one);
   void spread(Kept& one);
   [[nodiscard]] std::size_t sharing_streams() const;
@@ -179,6 +190,9 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   void report_silence();
   void waited_too_long();
   void drop_idle();
+  void watch_idle(const Kept& one);
+  void on_revoked() override { drop_idle(); }
+  void on_trial_stalled() override;
   static void give_up(Waiting& one, const Error& why);
 
   Loop& loop;
@@ -188,6 +202,8 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
   bool retired = false;
   Timer timer;
   Timer wait_timer;
+  bool keeps_idle = options.keeps_idle && options.server != nullptr;
+  SweptTimer sweep_timer{loop, [this] { drop_idle(); }};  // for connections that are kept, or probably will be
   Sessions sessions;  // the last that became free first, those that can take no request behind them
   std::deque<std::shared_ptr<Waiting>> waiting;
   std::size_t swept_size = 0;  // of `waiting`
@@ -195,6 +211,7 @@ struct HttpClientPool::Core final : std::enable_shared_from_this<Core> {
     std::uint64_t id;
     MonoTime began;
     std::shared_ptr<void> handle{};
+    std::unique_ptr<KeepAliveLease> lease{};
   };
   std::list<Dial> connecting;  // the oldest first
   std::uint64_t next_id = 0;
@@ -218,6 +235,7 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::free_one(bool for_upgrade, Sha
     if (options.version == HttpPoolOptions::Version::Http1 && streams != 0 && !one->closing) break;  // the rest are busy too
     if (one->closing || !one->session->free() || streams >= kStreamsMax || (for_upgrade && !one->session->knows_upgrades())) continue;
     if (streams != 0 && one->awaits_limit()) continue;
+    if (options.keeps_idle && one->expired()) continue;  // see reuse_expired()
     Http2Load load = one->session->load();
     if (load >= Http2Load::Waking) continue;
     if (streams != 0 && !one->shares(sharing)) load = std::max(load, Http2Load::Blocked);
@@ -288,7 +306,18 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::find_open(Http2Load load) cons
   return found == sessions.end() ? nullptr : found->get();
 }
 
+// The first connection, if the request may use it. REQUIRES that it is free, and that free_one() is null.
+HttpClientPool::Core::Kept* HttpClientPool::Core::reuse_expired(bool repeatable) {
+  // This may be the repetition of a request that has just lost its connection. There is no second one.
+  if (std::ranges::any_of(sessions, [](const auto& one) { return !one->session->free() && one->session->streams() == 0; })) return nullptr;
+  Kept& one = *sessions.front();
+  if (one.closing || one.is_witness() || !one.lease->try_reuse(repeatable)) return nullptr;
+  one.outlasts = false;
+  return &one;
+}
+
 std::unique_ptr<HttpStream> HttpClientPool::Core::ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
+  if (one.lease) one.lease->on_request();
   auto stream = one.session->request(std::move(head), ends, observer);
   if (!one.session->free()) sessions.splice(sessions.end(), sessions, one.place);
   if (options.version == HttpPoolOptions::Version::Http2 && one.session->streams() > 1) spread(one);
@@ -337,7 +366,15 @@ void HttpClientPool::Core::renew(Kept& one) {
 
 std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
   const Sharing sharing = sharing_of(head, ends);
-  Kept* const free = waiting.empty() ? free_one(!head.upgrade.empty(), sharing) : nullptr;
+  Kept* free = waiting.empty() ? free_one(!head.upgrade.empty(), sharing) : nullptr;
+  if (keeps_idle && waiting.empty() && !sessions.empty() && sessions.front()->session->free()) {
+    if (sessions.size() + connecting.size() < options.connections_max && connecting.empty() && sessions.front()->lease->try_trial()) {
+      connect_one(KeepAliveLease::Purpose::Trial);
+      free = nullptr;
+    } else if (free == nullptr) {
+      free = reuse_expired(ends && head.upgrade.empty() && is_idempotent(head.method));
+    }
+  }
   if (free != nullptr && sharing == Sharing::Any) return ask(*free, std::move(head), ends, observer);
   if (Kept* const parked = free == nullptr ? find_open(Http2Load::Parked) : nullptr) {
     parked->session->wake(Http2Wake::Request);
@@ -389,9 +426,10 @@ void HttpClientPool::Core::connect_more() {
   while (connecting.size() < wanted && connecting.size() + sessions.size() < options.connections_max) connect_one();
 }
 
-void HttpClientPool::Core::connect_one() {
+void HttpClientPool::Core::connect_one(KeepAliveLease::Purpose purpose) {
   const std::uint64_t id = next_id++;
   connecting.push_back({id, loop.now()});
+  if (options.server) connecting.back().lease = std::make_unique<KeepAliveLease>(*options.server, loop, weak_from_this(), purpose);
   connecting.back().handle = connect([this, id](Result<std::unique_ptr<ByteStream>> result) { connected(id, std::move(result)); });
 }
 
@@ -400,6 +438,8 @@ void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<By
   const auto found = std::ranges::find(connecting, id, &Dial::id);
   loop.defer([gone = std::move(found->handle)] {});  // it is calling
   const MonoTime began = found->began;
+  std::unique_ptr<KeepAliveLease> lease = std::move(found->lease);
+  if (lease && !result.ok()) std::exchange(lease, nullptr)->on_dial_failed();
   const auto later = connecting.erase(found);
   // A gap can also make dials fail. A direct client would wait on its open connection.
   if (!result.ok() && silent && std::ranges::any_of(sessions, [](const auto& one) { return one->session->load() == Http2Load::Silent; })) {
@@ -415,6 +455,7 @@ void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<By
   }
   sessions.push_front(std::make_unique<Kept>(*this, std::move(*result)));
   sessions.front()->place = sessions.begin();
+  sessions.front()->lease = std::move(lease);
   freed(*sessions.front());
   connect_more();  // for those that it could not take
 }
@@ -517,9 +558,21 @@ void HttpClientPool::Core::freed(Kept& one) {
   if (silent && one.session->load() != Http2Load::Silent) silent = false;
   sessions.splice(sessions.begin(), sessions, one.place);
   if (options.version == HttpPoolOptions::Version::Http1) one.idle_since = loop.now();
+  if (one.lease) one.lease->on_idle(one.idle_since);
+  if (options.version == HttpPoolOptions::Version::Http1) watch_idle(one);
   serve_waiting();
   if (!waiting.empty()) connect_more();
-  if (options.version == HttpPoolOptions::Version::Http1 && timer.deadline() == kNever) timer.start_after(options.idle_time_max);
+}
+
+// A connection that will probably be kept needs no wake-up at the moment when it expires.
+void HttpClientPool::Core::watch_idle(const Kept& one) {
+  const bool alone = sessions.size() == 1 || (sessions.size() == 2 && sessions.back()->is_witness());
+  if (keeps_idle && alone && options.server->has_room()) {
+    const MonoTime second(std::chrono::ceil<seconds>(one.expires_at()));
+    if (second < sweep_timer.deadline()) sweep_timer.start_at(second);
+  } else if (one.expires_at() < timer.deadline()) {
+    timer.start_at(one.expires_at());
+  }
 }
 
 void HttpClientPool::Core::closed(Kept& one, const Status& why) {
@@ -530,6 +583,7 @@ void HttpClientPool::Core::closed(Kept& one, const Status& why) {
   if (sessions.size() == 1) spread_at = use_blocked_until = {};  // the server may be restarting
   else if (!one.aged && !why.ok()) spread_at = loop.now() + options.spread_pause;
   if (connecting.empty()) silent = false;
+  if (const auto lease = std::move(one.lease); lease && !one.closing) lease->on_closed(!why.ok() && why.error().code == Code::Cancelled);
   loop.destroy_later(std::move(*one.place));
   sessions.erase(one.place);
   if (on_closed && !retired) on_closed();
@@ -540,16 +594,37 @@ void HttpClientPool::Core::closed(Kept& one, const Status& why) {
 void HttpClientPool::Core::drop_idle() {
   const MonoTime now = loop.now();
   std::size_t idle = 0;
-  MonoTime next = kNever;
   std::erase_if(sessions, [&](const auto& one) {
     if (retired) return one->session->streams() == 0;
     if (!one->session->free()) return false;
-    if (one->aged || ++idle > options.idle_max || now >= one->idle_since + options.idle_time_max) return true;
-    next = std::min(next, one->idle_since + options.idle_time_max);
-    return false;
+    if (one->aged || ++idle > options.idle_max) return true;
+    return now >= one->expires_at() && !(keeps_idle && (idle == 1 || one->is_witness()));
   });
-  timer.start_at(next);
-  if (!retired) connect_more();  // an aged connection may have held the last slot
+  timer.stop();
+  sweep_timer.stop();
+  if (retired) return;
+  // Only now, because the connections above have counted against the server's capacity.
+  std::erase_if(sessions, [&](const auto& one) {
+    if (!one->session->free()) return false;
+    if (now < one->expires_at()) {
+      watch_idle(*one);
+      return false;
+    }
+    one->outlasts = true;
+    const MonoTime check_at = one->lease->keep(now);
+    if (check_at < sweep_timer.deadline()) sweep_timer.start_at(check_at);
+    return check_at == kNever;
+  });
+  if (options.server) options.server->revoke_surplus();
+  connect_more();  // an aged connection may have held the last slot
+}
+
+// Without the trial, its request would have used one of the other connections. They now make room for it.
+void HttpClientPool::Core::on_trial_stalled() {
+  serve_waiting();  // if the dial has not finished
+  for (const auto& one : sessions)
+    if (one->lease->has_served()) one->aged = one->closing = true;
+  drop_idle();
 }
 
 // ---- the pool's handle ----
@@ -562,6 +637,7 @@ HttpClientPool::HttpClientPool(Loop& loop, const HttpPoolOptions& options, Conne
 HttpClientPool::~HttpClientPool() {
   const auto core = core_;
   core->timer.stop();
+  core->sweep_timer.stop();
   core->connecting.clear();
   core->waiting.clear();
   core->sessions.clear();
@@ -586,6 +662,10 @@ void HttpClientPool::retire() {
   std::erase_if(core_->waiting, [](const auto& one) { return one->observer == nullptr; });
   if (core_->waiting.empty()) core_->connecting.clear();
   core_->drop_idle();
+}
+
+void HttpClientPool::stop_keeping() {
+  if (std::exchange(core_->keeps_idle, false)) core_->timer.start_after({});
 }
 
 bool HttpClientPool::ready() const {

@@ -18,6 +18,8 @@
 
 namespace mesh::net {
 
+class KeepAliveServer;
+
 struct HttpPoolOptions {
   enum class Version : std::uint8_t { Http1, Http2 } version = Version::Http1;
   Http1ClientOptions http1{};
@@ -40,6 +42,9 @@ struct HttpPoolOptions {
   // HTTP/2: a new connection takes one request until the server has announced its limit of streams, or until others
   // have waited for wait_time_max. Servers refuse streams above their limit, and lighttpd stops reading altogether.
   bool await_stream_limit = false;
+  // HTTP/1.1: the pool's connections count towards this server's total (keep_alive.h). May be null.
+  std::shared_ptr<KeepAliveServer> server{};
+  bool keeps_idle = false;  // a connection may outlast idle_time_max if `server` allows it
 };
 
 class HttpClientPool {
@@ -65,6 +70,8 @@ class HttpClientPool {
   void close(const Error& why);
   // No request follows. Closes each connection as soon as it is idle, and no longer calls on_closed.
   void retire();
+  // Turns keeps_idle off, and closes the connections that it has kept.
+  void stop_keeping();
   // No connection, none on its way, no request.
   [[nodiscard]] bool empty() const;
   [[nodiscard]] std::size_t connections() const;

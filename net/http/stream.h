@@ -169,6 +169,8 @@ class HttpClientObserver {
   virtual ~HttpClientObserver() = default;
   // A request can be made again that could not before, or an upgrade.
   virtual void on_free() {}
+  // HTTP/1.1: the headers of a response, including hop-by-hop ones. It must not destroy the session.
+  virtual void on_response(const HttpHeaders& /*headers*/) {}
   // The server has missed a ping. on_free() follows if it responds again.
   virtual void on_silence() {}
   [[nodiscard]] virtual bool may_park() const { return true; }  // as in Http2SessionObserver

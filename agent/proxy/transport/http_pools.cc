@@ -8,6 +8,8 @@
 #include "agent/proxy/transport/transport_context.h"
 #include "base/hash.h"
 #include "base/recycling.h"
+#include "net/host/own_address.h"
+#include "net/http/keep_alive.h"
 #include "net/http2/parking.h"
 #include "net/loop/loop.h"
 #include "net/tls/tls_stream.h"
@@ -25,6 +27,7 @@ constexpr std::size_t kApplicationHighMarkBytes = 64 * 1024;
 constexpr std::uint32_t kApplicationWindowBytes = 64 * 1024;  // at first; unlike an agent's, it cannot be reduced later
 constexpr std::size_t kApplicationLowMarkBytes = 16 * 1024;
 constexpr Duration kDrainPollInterval = milliseconds(20);
+constexpr std::size_t kKeepingPoolSizeMin = 8;  // in a smaller pool, kept connections would take slots that requests need
 constexpr std::string_view kClientReserveOwner = " clients";  // not a valid name of a caller
 
 // So that handshake_reason() gives the reason back.
@@ -67,7 +70,17 @@ net::HttpPoolOptions dedicate(net::HttpPoolOptions options, bool sequential) {
   return options;
 }
 
+// Elsewhere, a firewall could forget an idle connection, or the server could vanish without closing it.
+bool is_on_this_host(const LocalInstance& instance, const net::Endpoint& address) {
+  return address.is_unix() || (!instance.external && instance.more_addresses.empty() && net::is_own_address(address.address().ip));
+}
+
 }  // namespace
+
+// No other budget counts the descriptors of kept connections.
+std::shared_ptr<net::KeepAliveTable> make_keep_alive_table(const ProxyLimits& limits) {
+  return std::make_shared<net::KeepAliveTable>(limits.connections_max / 8);
+}
 
 net::StreamOptions stream_options_for(HttpPeer peer, std::shared_ptr<net::StreamShare> share) {
   const bool application = peer == HttpPeer::Application;
@@ -122,6 +135,7 @@ net::HttpPoolOptions HttpPools::program_options(const LocalInstance& instance, s
   options.await_stream_limit = true;
   // No budget counts the shared connections, so they must leave descriptors for those that it does.
   options.connections_max = std::min(options.connections_max, worker_.limits().connections_max / 4 + 1);
+  if (keep_alive_ && protocol == model::Protocol::Http) options.server = keep_alive_->server_at(*find_dial(instance, port));
   return options;
 }
 
@@ -205,6 +219,9 @@ HttpPools::Program& HttpPools::program_pool(const LocalInstance& instance, std::
   }
   net::HttpPoolOptions options = program_options(instance, port);
   if (!owner.empty()) options.connections_max = owner == kClientReserveOwner ? kClientReserveConnectionsMax : kConnectionsMax;
+  // A greeting names one client, which may never return.
+  options.keeps_idle = options.server && owner.empty() && greeting.empty() && options.connections_max >= kKeepingPoolSizeMin &&
+                       is_on_this_host(instance, *find_dial(instance, port));
   auto pool = make_program_pool(instance, port, greeting, {}, options);
   stay_active();
   return programs_.emplace(std::tuple(instance.id, std::string(port), greeting, std::string(owner)), Program{instance, instances, std::move(pool)}).first->second;
@@ -358,6 +375,19 @@ void HttpPools::update_routes() {
     if (route == agent.route) continue;
     agent.route = std::move(route);
     if (!agent.pool->empty()) agent.draining.push_back(std::exchange(agent.pool, make_agent_pool(call, agent, agent_options(call))));
+  }
+}
+
+void HttpPools::update_instances() {
+  for (auto at = programs_.begin(); at != programs_.end();) {
+    Program& program = at->second;
+    const LocalInstance* const instance = find_instance(*worker_.snapshot(), program.instance.id);
+    if (program.clients != nullptr || (instance != nullptr && is_current(program, *instance))) {
+      ++at;
+      continue;
+    }
+    former_.emplace_back(std::move(program.pool))->stop_keeping();
+    at = programs_.erase(at);
   }
 }
 

@@ -21,9 +21,14 @@
 #include "net/http1/writer.h"
 #include "net/loop/timer.h"
 
+namespace mesh::net {
+class KeepAliveTable;
+}
+
 namespace mesh::proxy {
 
 class TransportContext;
+struct ProxyLimits;
 
 inline constexpr std::string_view kMeshHttpAlpn = "h2";
 inline constexpr std::string_view kMeshUpgradeAlpn = "http/1.1";  // for a request after which another protocol is spoken
@@ -53,6 +58,9 @@ enum class HttpPeer : std::uint8_t { Application, Agent, RemoteAgent };
 // On an agent's connection, output waits in its own stream, where others can overtake it.
 [[nodiscard]] net::StreamOptions stream_options_for(HttpPeer peer, std::shared_ptr<net::StreamShare> share = nullptr);
 
+// What all workers know about the idle connections of this host's applications.
+[[nodiscard]] std::shared_ptr<net::KeepAliveTable> make_keep_alive_table(const ProxyLimits& limits);
+
 class HttpPools {
  public:
   explicit HttpPools(TransportContext& worker);
@@ -62,6 +70,8 @@ class HttpPools {
 
   // Of the HTTP/2 windows of all workers. Set before the first connection.
   void set_window_budget(std::shared_ptr<FairBudget> budget) { window_budget_ = std::move(budget); }
+  // Likewise. Without it, connections to applications close after a second.
+  void set_keep_alive_table(std::shared_ptr<net::KeepAliveTable> table) { keep_alive_ = std::move(table); }
   // For either end of a connection.
   [[nodiscard]] net::Http2Options http2_options_for(HttpPeer peer) const;
 
@@ -122,6 +132,8 @@ class HttpPools {
   void sample_links(LinkTally& links) const;
   // Moves new requests to the current route to each site. Requests in flight keep their connections.
   void update_routes();
+  // Closes the kept connections to instances that were removed or changed.
+  void update_instances();
   // Ends connections to agents whose certificate does not count any more (peer.h).
   void recheck_peers(std::span<const Bytes> removed_roots);
   [[nodiscard]] std::string_view date() { return date_.at(wall_now()); }  // for answers without one (RFC 9110 section 6.6.1)
@@ -172,6 +184,7 @@ class HttpPools {
 
   TransportContext& worker_;
   std::shared_ptr<FairBudget> window_budget_;
+  std::shared_ptr<net::KeepAliveTable> keep_alive_;
   std::shared_ptr<net::Http2Parking> parking_;  // for both directions
   std::map<std::tuple<std::string, std::string, Bytes, std::string>, Program, ProgramOrder> programs_;  // as in ProgramKey
   std::map<std::tuple<ClientIp, std::string, std::string, Bytes>, ClientPool, ClientOrder> clients_;

@@ -51,6 +51,7 @@ class TransportContext {
     references_.clear();
     tcp_pool_.update(*before, *snapshot_);
     if (before->sites != snapshot_->sites) http_.update_routes();
+    if (before->instances != snapshot_->instances) http_.update_instances();
     return before;
   }
 

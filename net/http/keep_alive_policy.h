@@ -1,0 +1,88 @@
+// Decides how long connections to one HTTP/1.1 server may stay idle, and which requests may then use them.
+// It does no I/O. keep_alive.h shares it between threads.
+//
+// Timeout: the server may close an idle connection at any moment, and a request that crosses the close is
+// lost. One that cannot be repeated stays within half of an idle time that the server is known to allow.
+//
+// Capacity: a server may tie a worker to each connection, so an idle one can starve clients that we cannot
+// see. The capacity is the largest number of our connections that were open together, each after a response.
+// A connection is *kept* if it outlasts the pool's idle time. Kept ones take at most half of the capacity,
+// and never its last slot.
+//
+// Trial: a request that opens a connection although one is free, to prove more capacity.
+#pragma once
+
+#include <cstddef>
+#include <string_view>
+
+#include "base/time.h"
+
+namespace mesh::net {
+
+inline constexpr Duration kKeptIdleTimeMax = seconds(60);
+inline constexpr std::size_t kKeepCapacityMin = 3;
+// A new connection that has no response after this time may be waiting for a worker.
+inline constexpr Duration kStallTimeWithinCapacity = milliseconds(250);
+inline constexpr Duration kStallTimeBeyondCapacity = milliseconds(25);
+inline constexpr int kTrialsPerPeriodMax = 8;
+inline constexpr Duration kTrialPeriod = minutes(5);
+
+// The timeout in the value of a Keep-Alive header (RFC 2068 section 19.7.1.1), or zero.
+[[nodiscard]] Duration parse_keep_alive_timeout(std::string_view value);
+
+class KeepAlivePolicy {
+ public:
+  // Returns how long its first response may take before on_stall(). Zero: there is no limit.
+  [[nodiscard]] Duration on_dial(bool trial);
+  void on_first_response(MonoTime now);
+  // Ends each on_dial(). served: the connection has had a response.
+  void on_gone(bool served);
+  // Follows on_gone(), unless the pool itself chose to close the connection.
+  void on_lost(MonoTime now);
+  void on_stall(bool trial, MonoTime now);
+  void on_dial_failed() { capacity_ = 0; }
+
+  [[nodiscard]] bool has_room() const;
+  // If true, call on_unkept() when the connection is used or closed.
+  [[nodiscard]] bool try_keep();
+  void on_unkept() { --kept_; }
+  // How many kept connections must be closed.
+  [[nodiscard]] std::size_t surplus() const;
+  [[nodiscard]] std::size_t capacity() const { return capacity_; }
+
+  // kNever: no trial is needed.
+  [[nodiscard]] MonoTime next_trial() const;
+  // With no connection open, the server could have been replaced unnoticed.
+  [[nodiscard]] bool is_unverified() const { return unverified_ && capacity_ >= kKeepCapacityMin; }
+  [[nodiscard]] bool try_trial(MonoTime now);
+
+  // The timeout in a connection's latest response; zero if it had none.
+  void on_announced(Duration timeout);
+  void on_survived(MonoTime idle_since, MonoTime now);
+  void on_idle_close(Duration idle, MonoTime now);
+  // For a request that cannot be repeated.
+  [[nodiscard]] Duration safe_idle_time() const;
+  // Whether a connection that stays unused could raise safe_idle_time().
+  [[nodiscard]] bool needs_witness() const;
+  // When to call on_survived() for a kept connection: on a whole second. kNever: close it now.
+  [[nodiscard]] MonoTime next_check(MonoTime idle_since, MonoTime now) const;
+
+ private:
+  std::size_t open_ = 0;  // including dials
+  std::size_t served_ = 0;
+  std::size_t kept_ = 0;
+  std::size_t capacity_ = 0;
+  MonoTime confirmed_at_{};  // until then, the capacity may include a connection that is already closed
+  bool wants_capacity_ = false;
+  bool unverified_ = false;
+  int trials_left_ = 0;
+  MonoTime period_ends_{};
+
+  Duration survived_{};
+  Duration announced_{};
+  Duration timeout_{};    // announced, or the idle time at the latest close
+  bool regular_ = false;  // timeout_ is announced, or was seen twice
+  MonoTime lowered_at_{};
+};
+
+}  // namespace mesh::net
