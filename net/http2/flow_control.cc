@@ -18,14 +18,16 @@ constexpr std::size_t kShedAtBudgets = 2;
 // ---- input ----
 
 void Http2Core::refill_connection_window() {
-  const std::int32_t credit = windows.relayed_credit(options, nghttp2_session_get_local_window_size(nghttp2()));
+  const std::int32_t credit =
+      windows.relayed_credit(options, nghttp2_session_get_local_window_size(nghttp2()));
   if (credit != 0) nghttp2_submit_window_update(nghttp2(), NGHTTP2_FLAG_NONE, 0, credit);
 }
 
 void Http2Core::refill_window(Http2StreamState& state) {
   const std::int32_t size = nghttp2_session_get_stream_effective_local_window_size(nghttp2(), state.id);
   if (over || size < 0 || state.last_frame || state.resetting) return;
-  const std::int64_t unused = size - nghttp2_session_get_stream_effective_recv_data_length(nghttp2(), state.id);
+  const std::int64_t unused =
+      size - nghttp2_session_get_stream_effective_recv_data_length(nghttp2(), state.id);
   const MonoTime idle_check_at = windows.idle_check_at();
   const std::size_t credit =
       windows.refill(options, state.window,
