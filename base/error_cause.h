@@ -24,6 +24,7 @@ namespace mesh {
   E(UntrustedIssuer, "untrusted-issuer")                 \
   E(CertificateExpired, "certificate-expired")           \
   E(CertificateNotYetValid, "certificate-not-yet-valid") \
+  E(CertificateRejected, "certificate-rejected")         \
   E(OwnCaRejected, "own-ca-rejected")                    \
   E(UnexpectedProxyHeader, "unexpected-proxy-header")    \
   E(DescriptorLimit, "descriptor-limit")                 \

@@ -55,8 +55,11 @@ class FailedStream final : public RpcStream {
   std::shared_ptr<State> state_;
 };
 
-// Both directions of a failed handshake have the same codes. net/tls words every verdict of ours like this.
-bool is_own_rejection(const Error& why) { return why.message.find("this host rejected ") != std::string::npos; }
+// Both directions of a failed handshake have the same codes, but only our own verdict has a cause.
+bool is_own_rejection(const Error& why) {
+  return why.cause == ErrorCause::UntrustedIssuer || why.cause == ErrorCause::CertificateExpired ||
+         why.cause == ErrorCause::CertificateNotYetValid || why.cause == ErrorCause::CertificateRejected;
+}
 
 struct Link {
   Endpoint server;

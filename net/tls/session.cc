@@ -707,6 +707,7 @@ std::uint32_t HandshakeSession::Machine::judge_certificate(mbedtls_x509_crt& lea
 
 std::uint32_t HandshakeSession::Machine::reject_certificate(std::uint32_t flags, const Error& why) {
   refusal_ = why.reworded("this host rejected the certificate of {}: {}", peer(), why.message);
+  if (refusal_->cause == ErrorCause::None) refusal_->cause = ErrorCause::CertificateRejected;
   rejected_flags_ = flags;
   return flags;
 }
