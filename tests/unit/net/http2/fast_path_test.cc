@@ -112,6 +112,12 @@ struct Link {
     EXPECT(call.head.get("x-kept") == kResponse.back().value);
     EXPECT_EQ(text_of(call.trailers), trailers ? "grpc-status=0 " : "");
   }
+  [[nodiscard]] std::string outcome() const {
+    std::string text = fmt::format("{} {}\n", client.closed.has_value(), server.closed.has_value());
+    for (const StreamRecord& call : calls) text += text_of(call);
+    for (const auto& served : server.requests) text += text_of(*served);
+    return text + fmt::format("{} and {} streams", client.session->streams(), server.session->streams());
+  }
 
   Loop loop{"test"};
   std::deque<StreamRecord> calls;
@@ -234,6 +240,69 @@ TEST_CASE("fast path: a stream gets no body after its session was destroyed in o
   EXPECT_EQ(link.server.requests.back()->body, "");
 }
 
+TEST_CASE("fast path: an observer may leave it in any callback") {
+  using Action = void (*)(Link&, StreamRecord&);
+  const std::array<Action, 4> actions = {
+      [](Link& link, StreamRecord&) { link.request(100); },
+      [](Link&, StreamRecord& record) { record.stream->reset(Http2Error::Cancel); },
+      [](Link&, StreamRecord& record) { record.stream->probe(nullptr); },
+      [](Link& link, StreamRecord&) { link.server.session->shut_down(kNever); }};
+  // The events are the request's headers, body and end, and then the response's headers, body, trailers and
+  // end.
+  const auto outcome = [](bool fast, Action action, int event) {
+    Link link(agent_options(fast), agent_options(fast));
+    link.exchange();
+    const auto count = [&](StreamRecord& record) {
+      if (--event == 0) action(link, record);
+    };
+    link.server.on_each = [&](StreamRecord& served) {
+      served.on_event = [&count, &served] { count(served); };
+      count(served);
+    };
+    StreamRecord& call = link.request(100);
+    call.on_event = [&] { count(call); };
+    link.run();
+    for (std::size_t n = 1; n < link.server.requests.size(); ++n) {
+      Link::respond(*link.server.requests[n], 100, true);
+      link.run();
+    }
+    if (link.client.session->accepting()) link.exchange();
+    return link.outcome();
+  };
+  for (std::size_t action = 0; action < actions.size(); ++action)
+    for (int event = 1; event <= 7; ++event) {
+      CAPTURE(action);
+      CAPTURE(event);
+      EXPECT_EQ(outcome(true, actions[action], event), outcome(false, actions[action], event));
+    }
+}
+
+TEST_CASE("fast path: the HPACK tables still agree after entering a second time") {
+  // In the second, the server does not follow.
+  std::array<Link, 2> links;
+  for (Link& link : links) {
+    for (std::size_t n = 0; n <= FastPathPolicy::kWorthwhileRequests; ++n) link.exchange();
+    link.exchange(20'000);
+  }
+  (void)links[0].loop.run_until([] { return false; }, FastPathPolicy::kPauseMin + milliseconds(10));
+  for (Link& link : links) {
+    const bool follows = &link == links.data();
+    link.request();
+    link.run();
+    Link::respond(*link.server.requests.back());
+    link.flush();
+    link.server.send_to(link.client);
+    link.flush();
+    REQUIRE(link.client.output.ends_with(kEntry));
+    link.server.stream->blocked = !follows;
+    link.client.send_to(link.server);
+    link.server.stream->blocked = false;
+    const std::ptrdiff_t before = link.server.literal_headers();
+    for (const std::size_t bytes : {0U, 20'000U, 0U, 0U}) link.exchange(bytes);
+    EXPECT_EQ(link.server.literal_headers() - before, follows ? 1 : 0);
+  }
+}
+
 TEST_CASE("fast path: entering does not renew the allowance of resets") {
   Http2Options options = agent_options();
   options.resets_burst = 10;
@@ -263,14 +332,7 @@ class Script {
     while (respond()) link_.run();
   }
   [[nodiscard]] bool bypassed() const { return link_.server.literal_headers() != 0; }
-  [[nodiscard]] std::string outcome() const {
-    std::string text =
-        fmt::format("{} {}\n", link_.client.closed.has_value(), link_.server.closed.has_value());
-    for (const StreamRecord& call : link_.calls) text += text_of(call);
-    for (const auto& served : link_.server.requests) text += text_of(*served);
-    return text +
-           fmt::format("{} and {} streams", link_.client.session->streams(), link_.server.session->streams());
-  }
+  [[nodiscard]] std::string outcome() const { return link_.outcome(); }
 
  private:
   std::size_t some_size() { return std::array<std::size_t, 4>{0, 10, 9000, 20'000}[rng_.below(4)]; }
