@@ -40,7 +40,8 @@ void KeepAliveServer::revoke_surplus() {
   std::vector<std::pair<LoopRef, std::weak_ptr<KeepAliveObserver>>> owners;
   change([&](State& state) {
     while (state.policy.surplus() != 0) {
-      KeepAliveLease& oldest = *state.kept.front();
+      const bool spares_witness = state.kept.front() == state.witness && state.kept.size() > 1;
+      KeepAliveLease& oldest = *state.kept[spares_witness ? 1 : 0];
       owners.emplace_back(oldest.loop_.ref(), oldest.pool_);
       remove(state, oldest);
     }
@@ -174,15 +175,16 @@ bool KeepAliveLease::try_reuse(bool repeatable) {
     witness_ = state.witness == nullptr && state.policy.needs_witness() && server_.try_keep(state, *this);
     if (witness_) state.witness = this;
   });
+  server_.revoke_surplus();
   return usable;
 }
 
-bool KeepAliveLease::try_trial() {
+bool KeepAliveLease::try_trial(bool expired) {
   const MonoTime now = loop_.turn_began();
   if (!served_ || now < server_.next_trial_.load(std::memory_order_relaxed)) return false;
-  // Beyond the capacity, a slow response would look like a stall.
-  const bool fast = responded_at_ - requested_at_ < kStallTimeBeyondCapacity / 2;
-  if (!fast && !server_.unverified_.load(std::memory_order_relaxed)) return false;
+  // Only trials in quick succession add up, and a slow response would look like a stall.
+  const bool may_raise_capacity = !expired && responded_at_ - requested_at_ < kStallTimeBeyondCapacity / 2;
+  if (!may_raise_capacity && !server_.unverified_.load(std::memory_order_relaxed)) return false;
   bool granted = false;
   server_.change([&](auto& state) { granted = state.policy.try_trial(now); });
   return granted;

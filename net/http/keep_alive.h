@@ -47,7 +47,7 @@ class KeepAliveServer {
 
   // A hint that KeepAliveLease::keep() would succeed.
   [[nodiscard]] bool has_room() const { return has_room_.load(std::memory_order_relaxed); }
-  // Revokes the oldest kept connections, as far as the policy has no room for them.
+  // Revokes kept connections for which the policy has no room: the oldest first, and the witness last.
   void revoke_surplus();
 
  private:
@@ -107,7 +107,8 @@ class KeepAliveLease {
   // Whether a request may use it after the pool's idle time. If not, it may become the witness.
   [[nodiscard]] bool try_reuse(bool repeatable);
   // Whether the next request should open another connection, with Purpose::Trial.
-  [[nodiscard]] bool try_trial();
+  // expired: the pool's idle time has passed.
+  [[nodiscard]] bool try_trial(bool expired);
   // It stays unused, to show how long the server allows that. A server has at most one.
   [[nodiscard]] bool is_witness() const { return witness_; }
 

@@ -64,10 +64,8 @@ bool KeepAlivePolicy::has_room() const {
 }
 
 bool KeepAlivePolicy::try_keep() {
-  if (!has_room()) {
-    wants_capacity_ = true;
-    return false;
-  }
+  wants_capacity_ = !has_room();
+  if (capacity_ < kKeepCapacityMin || open_ >= capacity_) return false;
   ++kept_;
   return true;
 }

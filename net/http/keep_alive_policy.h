@@ -43,7 +43,8 @@ class KeepAlivePolicy {
   void on_dial_failed() { capacity_ = 0; }
 
   [[nodiscard]] bool has_room() const;
-  // If true, call on_unkept() when the connection is used or closed.
+  // If true, call on_unkept() when the connection is used or closed. Without room, it displaces an older
+  // one through surplus(), or a pool that is no longer used would hold the slot.
   [[nodiscard]] bool try_keep();
   void on_unkept() { --kept_; }
   // How many kept connections must be closed.

@@ -368,7 +368,7 @@ std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest&& head, bo
   const Sharing sharing = sharing_of(head, ends);
   Kept* free = waiting.empty() ? free_one(!head.upgrade.empty(), sharing) : nullptr;
   if (keeps_idle && waiting.empty() && !sessions.empty() && sessions.front()->session->free()) {
-    if (sessions.size() + connecting.size() < options.connections_max && connecting.empty() && sessions.front()->lease->try_trial()) {
+    if (sessions.size() + connecting.size() < options.connections_max && connecting.empty() && sessions.front()->lease->try_trial(free == nullptr)) {
       connect_one(KeepAliveLease::Purpose::Trial);
       free = nullptr;
     } else if (free == nullptr) {
@@ -557,7 +557,7 @@ void HttpClientPool::Core::freed(Kept& one) {
   const auto keep = waiting.empty() ? nullptr : shared_from_this();
   if (silent && one.session->load() != Http2Load::Silent) silent = false;
   sessions.splice(sessions.begin(), sessions, one.place);
-  if (options.version == HttpPoolOptions::Version::Http1) one.idle_since = loop.now();
+  if (options.version == HttpPoolOptions::Version::Http1) one.idle_since = loop.turn_began();
   if (one.lease) one.lease->on_idle(one.idle_since);
   if (options.version == HttpPoolOptions::Version::Http1) watch_idle(one);
   serve_waiting();
