@@ -3,7 +3,7 @@
 
     clients_test.py BUILD-FOLDER [NAME...]     by default all; NAME: one of FAMILIES below
 
-The name oidc includes oidc-balancers and sso, and legacy selects every legacy-NAME.
+The name oidc includes oidc-balancers and sso. legacy selects every legacy-NAME, and keep-alive likewise.
 
 Each name runs in namespaces of its own: ports are fixed, nothing leaves the machine, and no process outlives it.
 """
@@ -86,6 +86,14 @@ FAMILIES = {
     "icecast": "server_applications.Icecast",
     "lighttpd": "server_applications.Lighttpd",
     "hypercorn": "server_applications.Hypercorn",
+    "keep-alive-gunicorn": "keep_alive.servers.Gunicorn",
+    "keep-alive-gunicorn-threads": "keep_alive.servers.GunicornThreads",
+    "keep-alive-uvicorn": "keep_alive.servers.Uvicorn",
+    "keep-alive-node": "keep_alive.servers.Node",
+    "keep-alive-tomcat": "keep_alive.servers.Tomcat",
+    "keep-alive-prefork": "keep_alive.servers.Prefork",
+    "keep-alive-single-thread": "keep_alive.servers.SingleThread",
+    "keep-alive-thread-pool": "keep_alive.servers.ThreadPool",
     "mediawiki": "mediawiki.onboarding.Onboarding",
     "legacy-postgresql": "legacy_applications.Postgresql",
     "legacy-mariadb": "legacy_applications.Mariadb",
@@ -104,6 +112,7 @@ FAMILIES = {
     "legacy-bind": "legacy_applications.Bind",
 }
 GROUPS = {"oidc": ["oidc", "oidc-balancers", "sso"],
+          "keep-alive": [name for name in FAMILIES if name.startswith("keep-alive-")],
           "legacy": [name for name in FAMILIES if name.startswith("legacy-")]}
 # The shell is the first process there: it reaps orphans, and its end ends all others.
 APART = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", '"$@"; exit $?', "-"]

@@ -51,6 +51,7 @@ unit_net = executable('unit_net',
   'net/oidc_test.cc',
   'net/loop/callback_scope_test.cc', 'net/loop/loop_owner_test.cc', 'net/loop/loop_call_test.cc', 'net/loop/send_batch_test.cc', 'net/loop/sweep_test.cc', 'net/loop/work_queue_test.cc', 'net/host/socket_owner_test.cc', 'net/socket/stream_share_test.cc', 'net/socket/stream_test.cc', 'net/socket/tcp_limits_test.cc', 'net/socket/udp_test.cc', 'net/url_test.cc',
   'net/http2/fast_path_test.cc',
+  'net/http/keep_alive_policy_test.cc', 'net/http/pool_keep_alive_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [net, unit_test_dep])
 test('unit_net', unit_net)
 

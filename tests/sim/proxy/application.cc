@@ -37,6 +37,8 @@ class Application::Handler final : Exchange::Observer {
   [[nodiscard]] bool is_grpc() const { return owner_.protocol_ == Protocol::Grpc; }
   [[nodiscard]] bool is_instance() const { return owner_.role_ == Role::Instance; }
 
+  [[nodiscard]] Duration keep_alive_timeout() const { return owner_.world_.scenario.keep_alive_timeout; }
+
   template <class... Args>
   void note(fmt::format_string<Args...> format, Args&&... args) {
     if (is_instance()) call_->application_activity.push_back(clock_.now());
@@ -62,6 +64,7 @@ class Application::Handler final : Exchange::Observer {
                                               .time_left = time_left_in(head)});
     note("arrives");
     if (is_instance()) check_head(head);
+    if (keep_alive_timeout() != Duration{}) check_idle_time();
     if (reply().ending == Reply::Ending::GoAway) return break_off();
     if (!field(head, "expect").empty() && reply().sends_continue && reply().after_bytes != 0) {
       arrival_->continued_at = clock_.now();
@@ -96,6 +99,15 @@ class Application::Handler final : Exchange::Observer {
     for (const auto& [name, value] : head)
       if (name.starts_with("x-meshd-") && name != "x-meshd-timeout")
         broken(Invariant::Integrity, *call_, "the application received {}", name);
+  }
+
+  // A request that comes close to the timeout is rarely lost, so the margin itself is checked.
+  void check_idle_time() const {
+    if (wire_.requests == 1 || call_->request->is_idempotent()) return;
+    const Duration idle = clock_.now() - wire_.responded_at;
+    if (idle > std::max<Duration>(seconds(1), keep_alive_timeout() / 2) + milliseconds(100))
+      broken(Invariant::Repetition, *call_, "a POST used a connection that was idle for {} ms",
+             idle / milliseconds(1));
   }
 
   void on_data(ByteView data) override {
@@ -142,6 +154,8 @@ class Application::Handler final : Exchange::Observer {
       head.insert(head.end(),
                   {{"x-request", std::to_string(call_->id)}, {"x-arrival", std::to_string(number_)}});
     if (reply().forges_reason) head.emplace_back("x-meshd-reason", "CONNECT_REFUSED");
+    if (owner_.world_.scenario.announces_keep_alive)
+      head.emplace_back("keep-alive", fmt::format("timeout={}", keep_alive_timeout() / seconds(1)));
     if (is_grpc()) head.emplace_back("content-type", "application/grpc");
     if (is_grpc() && !reply().has_body) head.emplace_back("grpc-status", std::to_string(reply().grpc_status));
     if (reply().has_body && reply().body.has_length)
@@ -160,13 +174,20 @@ class Application::Handler final : Exchange::Observer {
     if (call_->served_by.value_or(number_) == number_)
       check_backpressure(*call_, arrival_->response, call_->received);
     if (!arrival_->response.has_end) return sender_->proceed();
-    arrival_->response.ended_at = clock_.now();
+    arrival_->response.ended_at = wire_.responded_at = clock_.now();
+    if (keep_alive_timeout() != Duration{})
+      clock_.after(keep_alive_timeout(), [this, requests = wire_.requests] { close_if_unused(requests); });
     exchange_.set_paused(false);
     clock_.after(reply().drops_upload_after, [this] { drop_upload(); });
     if (!reply().closes || owner_.protocol_ == Protocol::Http1 || arrival_->request_ended_at != kNoTime)
       return;
     arrival_->broken_at = clock_.now();
     exchange_.reset(ResetCode::NoError);
+  }
+
+  // The history omits this close, because it excuses no failure.
+  void close_if_unused(std::size_t requests) {
+    if (wire_.requests == requests && !wire_.is_closed()) wire_.go_away();
   }
 
   void drop_upload() {

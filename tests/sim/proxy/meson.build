@@ -5,7 +5,7 @@ endif
 # What does not touch the proxy is optimized in every build, so that seeds stay cheap.
 proxy_sim_lib = static_library('proxy_sim_parts',
   'application.cc', 'body.cc', 'check_attempts.cc', 'check_failures.cc', 'check_metrics.cc', 'check_timing.cc', 'checker.cc',
-  'client.cc', 'evidence.cc', 'generator.cc', 'http1_wire.cc', 'http2_wire.cc', 'invariant.cc', 'kernel.cc', 'network.cc',
+  'client.cc', 'evidence.cc', 'generator.cc', 'http1_wire.cc', 'http2_wire.cc', 'invariant.cc', 'keep_alive.cc', 'kernel.cc', 'network.cc',
   'run.cc', 'scenario.cc', 'warm_start.cc', 'wire.cc', '../outcome.cc',
   include_directories: root, override_options: always_optimized, implicit_include_directories: false, cpp_pch: base_pch,
   dependencies: [base, nghttp2])

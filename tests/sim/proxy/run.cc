@@ -9,6 +9,7 @@
 #include "tests/sim/proxy/checker.h"
 #include "tests/sim/proxy/client.h"
 #include "tests/sim/proxy/invariant.h"
+#include "tests/sim/proxy/keep_alive.h"
 #include "tests/sim/proxy/kernel.h"
 #include "tests/sim/proxy/warm_start.h"
 
@@ -46,7 +47,7 @@ class Run {
 };
 
 Run::Run(std::uint64_t seed)
-    : scenario_(with_warm_start(generate_scenario(seed), seed)),
+    : scenario_(with_keep_alive(with_warm_start(generate_scenario(seed), seed), seed)),
       network_(clock_, Rng(~seed), scenario_.socket_buffer_bytes) {
   if (sim::trace().on())
     for (const std::string& line : describe(scenario_)) fmt::print("scenario: {}\n", line);

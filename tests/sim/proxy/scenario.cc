@@ -141,6 +141,14 @@ std::string describe(const Trouble& trouble) {
   return fmt::format(fmt::runtime(kTexts[static_cast<std::size_t>(trouble.kind)]), trouble.target);
 }
 
+void delay_scenario(Scenario& scenario, Duration delay) {
+  for (Request& request : scenario.requests) request.start += delay;
+  for (Trouble& trouble : scenario.troubles) {
+    trouble.during.from += delay;
+    if (trouble.during.until != kNoTime) trouble.during.until += delay;
+  }
+}
+
 std::vector<std::string> describe(const Scenario& scenario) {
   constexpr std::array kProtocols{"HTTP/1.1", "HTTP/2", "gRPC", "TCP"};
   std::vector<std::string> lines{
@@ -149,6 +157,10 @@ std::vector<std::string> describe(const Scenario& scenario) {
                   scenario.network_delay / microseconds(1), scenario.turn_max / microseconds(1),
                   scenario.socket_buffer_bytes, scenario.batches_sends ? ", batched sends" : ""),
       describe_settings(scenario.settings)};
+  if (scenario.keep_alive_timeout != Duration{})
+    lines.push_back(fmt::format("instances close idle connections after {} s{}",
+                                scenario.keep_alive_timeout / seconds(1),
+                                scenario.announces_keep_alive ? ", as announced" : ""));
   for (const Trouble& trouble : scenario.troubles)
     lines.push_back(Line(describe(trouble))
                         .add_time("from", trouble.during.from)

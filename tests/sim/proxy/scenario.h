@@ -131,6 +131,8 @@ struct Scenario {
   Duration turn_max{};                 // of the event loop
   std::size_t socket_buffer_bytes = 0;
   bool batches_sends = false;
+  Duration keep_alive_timeout{};  // after which instances close an idle connection; zero: never
+  bool announces_keep_alive = false;
   Settings settings;
   std::vector<Request> requests;
   std::vector<Trouble> troubles;
@@ -140,6 +142,8 @@ struct Scenario {
 };
 
 [[nodiscard]] Scenario generate_scenario(std::uint64_t seed);
+// Moves all requests and troubles.
+void delay_scenario(Scenario& scenario, Duration delay);
 // For the trace.
 [[nodiscard]] std::vector<std::string> describe(const Scenario& scenario);
 [[nodiscard]] std::string describe(const Trouble& trouble);

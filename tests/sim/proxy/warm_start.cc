@@ -9,12 +9,7 @@ namespace mesh::proxy_sim {
 
 Scenario with_warm_start(Scenario scenario, std::uint64_t seed) {
   if (seed % 4 != 3 || scenario.protocol == Protocol::Tcp || scenario.hosts == 1) return scenario;
-  const Duration delay = seed % 8 == 3 ? seconds(2) : seconds(8);
-  for (Request& request : scenario.requests) request.start += delay;
-  for (Trouble& trouble : scenario.troubles) {
-    trouble.during.from += delay;
-    if (trouble.during.until != kNoTime) trouble.during.until += delay;
-  }
+  delay_scenario(scenario, seed % 8 == 3 ? seconds(2) : seconds(8));
   std::vector<Request> first(scenario.instances.size());
   Time start = milliseconds(1);
   int user = 2000;  // not one of the scenario's

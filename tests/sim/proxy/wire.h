@@ -91,6 +91,7 @@ class Wire {
   void abort();
 
   std::size_t requests = 0;  // so far
+  Time responded_at{};       // server: the end of the latest response
 
  protected:
   // Returns the number of bytes used.

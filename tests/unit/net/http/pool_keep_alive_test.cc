@@ -1,0 +1,127 @@
+#include <deque>
+
+#include "net/http/keep_alive.h"
+#include "net/http/pool.h"
+#include "tests/unit/net/http/http_fixture.h"
+#include "tests/unit/net/memory_stream.h"
+
+namespace mesh::net::pool_keep_alive_test {
+
+// Pools for one server, whose part the test plays. Their idle time is over immediately.
+struct Site {
+  struct Connection {
+    Bytes output{};
+    MemoryStream* stream = nullptr;
+    bool gone = false;
+  };
+
+  explicit Site(std::size_t kept_max = 100)
+      : server(std::make_shared<KeepAliveTable>(kept_max)->server_at(Endpoint())) {}
+
+  HttpClientPool& add_pool(Duration idle_time = Duration(1)) {
+    const HttpPoolOptions options{.idle_time_max = idle_time, .server = server, .keeps_idle = true};
+    return pools.emplace_back(loop, options, [this](HttpClientPool::OnConnected done) {
+      Connection& added = connections.emplace_back();
+      auto stream = std::make_unique<MemoryStream>(loop, added.output);
+      stream->gone = &added.gone;
+      added.stream = stream.get();
+      loop.defer([then = std::move(done), made = std::unique_ptr<ByteStream>(std::move(stream))]() mutable {
+        then(std::move(made));
+      });
+      return std::shared_ptr<void>();
+    });
+  }
+  HttpRecord& send(HttpClientPool& pool, const char* method) {
+    HttpRecord& record = requests.emplace_back();
+    record.stream = pool.request(http_request(method, "/"), true, record);
+    settle(loop);
+    return record;
+  }
+  void respond(std::size_t connection, std::string_view headers = {}) {
+    REQUIRE_FALSE(connections.at(connection).gone);
+    connections[connection].stream->feed(fmt::format("HTTP/1.1 204 No Content\r\n{}\r\n", headers));
+  }
+  // Leaves connection 3 as the kept one.
+  HttpClientPool& pool_after_burst(std::string_view headers = {}) {
+    HttpClientPool& pool = add_pool();
+    for (int n = 0; n < 4; ++n) send(pool, "GET");
+    for (std::size_t n = 0; n < 4; ++n) respond(n, headers);
+    REQUIRE(wait_for(loop, [&] { return pool.connections() <= 1; }));
+    return pool;
+  }
+
+  Loop loop{"test"};
+  std::shared_ptr<KeepAliveServer> server;
+  std::deque<Connection> connections;
+  std::deque<HttpClientPool> pools;
+  std::deque<HttpRecord> requests;
+};
+
+TEST_CASE("a pool keeps its newest connection for a GET, but not for a POST") {
+  Site site;
+  HttpClientPool& pool = site.pool_after_burst();
+  site.send(pool, "GET");
+  EXPECT_EQ(site.connections.size(), 4U);
+  site.respond(3);
+  settle(site.loop);
+  site.send(pool, "POST");
+  EXPECT_EQ(site.connections.size(), 5U);
+  EXPECT_EQ(site.connections[3].output.find("POST"), Bytes::npos);
+}
+
+TEST_CASE("a POST uses a kept connection within the announced timeout") {
+  Site site;
+  site.send(site.pool_after_burst("Keep-Alive: timeout=600\r\n"), "POST");
+  EXPECT_EQ(site.connections.size(), 4U);
+  EXPECT_NE(site.connections[3].output.find("POST"), Bytes::npos);
+}
+
+TEST_CASE("a GET that meets the close of a kept connection may be repeated") {
+  Site site;
+  const HttpRecord& request = site.send(site.pool_after_burst(), "GET");
+  site.connections[3].stream->feed_end();
+  REQUIRE(request.reset.has_value());
+  EXPECT(request.reset->again == HttpReset::Again::Here);
+}
+
+TEST_CASE("a kept connection closes when it may be in the way or is not needed") {
+  Site site;
+  HttpClientPool& pool = site.pool_after_burst();
+  REQUIRE_FALSE(site.connections[3].gone);
+  SUBCASE("another pool's request gets no response") { site.send(site.add_pool(), "GET"); }
+  SUBCASE("the pool retires") { pool.retire(); }
+  SUBCASE("the instance is removed") { pool.stop_keeping(); }
+  EXPECT(wait_for(site.loop, [&] { return site.connections[3].gone; }));
+}
+
+TEST_CASE("no connection is kept beyond the limit for all servers") {
+  Site site(0);
+  EXPECT(site.pool_after_burst().empty());
+}
+
+TEST_CASE("a trial that a single-threaded server leaves waiting closes the connection in its way") {
+  Site site;
+  HttpClientPool& quiet = site.add_pool();
+  site.send(quiet, "GET");
+  site.respond(0);
+  REQUIRE(wait_for(site.loop, [&] { return site.connections[0].gone; }));
+
+  HttpClientPool& pool = site.add_pool(hours(1));
+  site.send(pool, "GET");
+  site.respond(1);
+  // A trial needs a fast response, and these take no time on the loop's clock.
+  std::size_t sent = 0;
+  for (; site.connections.size() == 2 && sent < 2; ++sent) {
+    HttpRecord& record = site.requests.emplace_back();
+    record.stream = pool.request(http_request("POST", "/"), true, record);
+    if (site.connections.size() == 2) site.respond(1);
+  }
+  REQUIRE(site.connections.size() == 3);
+  REQUIRE(wait_for(site.loop, [&] { return site.connections[1].gone; }));
+  site.respond(2);
+  EXPECT(site.requests.back().ended);
+  site.send(pool, "POST");
+  EXPECT_EQ(site.connections.size(), 3U);
+}
+
+}  // namespace mesh::net::pool_keep_alive_test
