@@ -68,8 +68,9 @@ class WarmConnections:
             (self.ports[service],) = set(self.sockets()) - set(self.ports.values())
 
     def idle_connections_stay_open_without_pings(self):
-        """Except to a service that limits its connections."""
+        """Also to a service that limits its connections."""
         wait_until("limited-get responds", lambda: self.call("limited-get", check=False)[0] == 0, 30)
+        (self.ports["limited-get"],) = set(self.sockets()) - set(self.ports.values())
         time.sleep(IDLE_SECONDS / 2)
         before = self.sockets()
         time.sleep(IDLE_SECONDS / 2)

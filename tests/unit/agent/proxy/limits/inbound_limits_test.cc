@@ -141,6 +141,8 @@ TEST_CASE("a request to a host at limits.max_connections goes to another host, o
   run_http(other, "db-2", site.program.where());
   other.allow_all();
   other.publish();
+  run_http(two.b, "db-3", site.program.where());
+  two.b.publish();
   const MeshEndpoint full = two.b.endpoint("db-3");  // a new ID, which has not been ejected
   two.a.endpoints_of("db", {full, other.endpoint("db-2")});
   speak_http(two.a, "db");
