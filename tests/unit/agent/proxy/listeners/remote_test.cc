@@ -461,10 +461,13 @@ TEST_CASE("a host that stops lets nobody in, while its programs go on calling un
       served.stream->shutdown_write();
       two.program.calls[0]->stream->shutdown_write();
     }
-    REQUIRE(two.until([&] { return drained; }));
-    EXPECT_EQ(two.b.closed("inbound", in_time ? "CONNECTED" : "DRAINING"), 1);
+    REQUIRE(two.until([&] { return two.b.closed("inbound", in_time ? "CONNECTED" : "DRAINING") == 1; }));
     own.write("still open");
     REQUIRE(two.until([&] { return cache.received() == "still open"; }));
+    if (in_time) EXPECT_FALSE(drained);
+    own.stream->shutdown_write();
+    cache.calls[0]->stream->shutdown_write();
+    REQUIRE(two.until([&] { return drained; }));
   }
 }
 
