@@ -53,6 +53,11 @@ HttpCalls::HttpCalls(WorkerContext& worker, HttpOrigin from, std::unique_ptr<net
   client->set_options(stream_options_for(peer, share_));
   net::HttpServerOptions options{.http1 = {.window_bytes = kHttp1WindowBytes}, .http2 = worker.http().http2_options_for(peer)};
   options.http2.share = share_;
+  if (from_.is_agent() && !from_.refusal) {
+    auto slot = worker.admission().take_slot({from_.caller, from_.destination, false, BudgetScope::Unauthorized}, false);
+    if (slot.ok()) unauthorized_slot_ = std::move(*slot);
+    else from_.refusal = std::make_shared<const EndReport>(EndReport{ReasonCode::Overloaded, slot.error().message, {}});
+  }
   limited_ = from_.is_agent() && limits_connections();
   if (limited_) options.http2.workers = 1;  // additional connections would use up the limit
   options.http2.idle_time_max = options.http1.idle_time_max;
@@ -235,6 +240,7 @@ void HttpCalls::stop(const EndReport& why) {
   leave_flow_table();
   idle_entry_.reset();
   service_slot_.reset();
+  unauthorized_slot_.reset();
   session_.reset();
   publish_completed();
   for (auto& call : std::exchange(calls_, {})) {
@@ -270,6 +276,7 @@ void HttpCalls::switched(const HttpCall& call, net::HttpConnection client, net::
   out.websocket = net::is_websocket(call.request().head);
   out.inbound_slot = call.current().inbound_slot;
   out.service_slot = std::move(service_slot_);
+  on_authorized();
   if (call.current().dedicated != nullptr) out.peer = call.current().dedicated->peer();
   else if (from_.direction == Direction::Outbound && out.instance.empty())
     out.peer = worker_.http().agent(HttpPools::AgentKey::of(from_.source, out.service, call.instances().endpoint(), net::HttpPoolOptions::Version::Http1)).peer();

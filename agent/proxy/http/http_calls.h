@@ -103,6 +103,8 @@ class HttpCalls final : net::HttpServerObserver, OpenFlowTable::Requests {
   // Counts another agent's connection against limits.max_connections until it has no request left. An upgrade or a login
   // occupies a connection to the application, so it counts until it ends, and also against the default limit. Error Overloaded.
   [[nodiscard]] Status hold_service_slot(const net::HttpRequest& head);
+  // Intentions have allowed a request, so the connection no longer counts as BudgetScope::Unauthorized.
+  void on_authorized() { unauthorized_slot_.reset(); }
   // Called for a request with NTLM or Negotiate credentials. http1: the client speaks HTTP/1.1.
   void bind_login(bool http1);
   [[nodiscard]] BoundLogin* login() const { return login_.get(); }  // null before that
@@ -154,7 +156,7 @@ class HttpCalls final : net::HttpServerObserver, OpenFlowTable::Requests {
   void log(const HttpCall& call, const EndReport& report, Duration took) const;
 
   WorkerContext& worker_;
-  HttpOrigin from_;  // only follow_frontend() changes it
+  HttpOrigin from_;  // after construction, only follow_frontend() changes it
   std::weak_ptr<const ProxySnapshot> frontend_checked_;
   const std::string client_text_ = from_.address.to_string();
   const bool at_gateway_;  // the destination is a gateway's listener
@@ -172,6 +174,7 @@ class HttpCalls final : net::HttpServerObserver, OpenFlowTable::Requests {
   std::shared_ptr<Breaker> breaker_;  // with limits of upstream_
   std::vector<std::pair<std::string, InboundSlot::weak_type>> inbound_slots_;  // by instance ID
   std::shared_ptr<void> service_slot_;
+  std::shared_ptr<void> unauthorized_slot_;
   std::optional<IdleConnections::Entry> idle_entry_;  // from the first HTTP/2 request of an agent
   std::shared_ptr<net::StreamShare> share_;
   std::unique_ptr<BoundLogin> login_;

@@ -8,15 +8,21 @@ namespace mesh::proxy {
 
 namespace {
 
+// Under a small limit, a few unused connections of allowed callers would otherwise keep new ones out.
+constexpr std::size_t kUnauthorizedFloor = 256;  // one of so many of the host's connections
+
 // An address has one share for all listeners.
 std::string share_name(const Party& party) { return party.outside ? party.caller : party.name(); }
 
 std::string name_at_listener(const OutsideHolder& holder) { return holder.address + ' ' + holder.listener; }
 
-bool counts_at_host(const Party& party) { return !party.outside && party.scope != BudgetScope::Service; }
+bool counts_at_host(const Party& party) { return !party.outside && (party.scope == BudgetScope::Both || party.scope == BudgetScope::Host); }
 
 // Connections outside the service's limit have a separate reserve for other callers.
-std::string callers_key(const Party& party) { return party.scope == BudgetScope::Host ? party.service + " (agents)" : party.service; }
+std::string callers_key(const Party& party) {
+  if (party.scope == BudgetScope::Unauthorized) return party.service + " (unauthorized)";
+  return party.scope == BudgetScope::Host ? party.service + " (agents)" : party.service;
+}
 
 }  // namespace
 
@@ -56,6 +62,7 @@ void Places::leave(const std::string& holder, std::size_t count) {
 Status ConnectionBudget::take(const Party& party, std::size_t service_max) {
   const bool host_limits = counts_at_host(party) && service_max != kAnyway;
   if (party.scope == BudgetScope::Host) service_max = kAnyway;
+  if (party.scope == BudgetScope::Unauthorized) service_max = std::max(service_max, connections_max_ / kUnauthorizedFloor);
   const std::string key = callers_key(party);
   return state_.change([&](State& state) -> Status {
     Places& callers = state.callers[key];
@@ -65,7 +72,10 @@ Status ConnectionBudget::take(const Party& party, std::size_t service_max) {
       CHECK(!counts_at_host(party) || state.services.take(party.service, kAnyway));
       return {};
     }
-    Error full = service_max <= by_host
+    Error full = party.scope == BudgetScope::Unauthorized
+        ? error(Code::Overloaded, "{} connections to {} have had no authorized request, {} of them from {}; close them, or allow the caller",
+                callers.taken(), party.service, callers.of(party.caller), party.caller)
+        : service_max <= by_host
         ? error(Code::Overloaded, "{} of the {} connections that this host allows to {} are open, {} of them from {}; open fewer, or "
                 "raise limits.max_connections of {}", callers.taken(), service_max, party.service, callers.of(party.caller), party.caller, party.service)
         : error(Code::Overloaded, "{} of the {} connections that this host allows are open, {} of them to {} and {} of those from {}; open fewer",

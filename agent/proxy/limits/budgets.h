@@ -26,7 +26,8 @@ namespace mesh::proxy {
 
 // The limits that a connection counts against. Another agent's HTTP connection always counts against the host's,
 // but against the service's only while it is in use: see HttpCalls::hold_service_slot().
-enum class BudgetScope : std::uint8_t { Both, Host, Service };
+// Until its first authorized request it also counts as Unauthorized, a separate limit of the same size as the service's.
+enum class BudgetScope : std::uint8_t { Both, Host, Service, Unauthorized };
 
 struct Party {
   std::string caller;   // proven name; programs that are no service by their user as well

@@ -191,7 +191,6 @@ void Connection::serve_http(const std::string& port, std::unique_ptr<net::ByteSt
 
 void Connection::refuse_http(EndReport report, std::unique_ptr<net::ByteStream> client) {
   start_http({}, std::move(client), {}, std::move(report));
-  http_->shut_down(worker_.loop().now() + kRefusingTimeMax);
 }
 
 void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteStream> client, Bytes early, std::optional<EndReport> refusal) {
@@ -220,6 +219,7 @@ void Connection::start_http(const std::string& port, std::unique_ptr<net::ByteSt
                     switched.timeouts);
         table_.tell_if_ending(*this);
       });
+  if (http_->origin().refusal) http_->shut_down(worker_.loop().now() + kRefusingTimeMax);
   table_.tell_if_ending(*this);
 }
 

@@ -18,6 +18,8 @@ Verdict limit_inbound(FilterContext& context) {
         fmt::format("the request headers exceed {} KiB (max_request_headers_kb)", limits.headers_kib_max),
         431);
   if (stage == nullptr) return std::nullopt;
+  // A denied request also gets here while it waits for the keys of its token.
+  if (!context.destination->access.refreshing) stage->connection.on_authorized();
   if (const Status slot = stage->connection.hold_service_slot(head); !slot.ok()) {
     LOG_INFO("request rejected", {"source", context.from.source.text()}, {"destination", instance.service},
              {"reason", enum_text(model::ReasonCode::Overloaded)}, {"text", slot.error().message});

@@ -77,6 +77,43 @@ TEST_CASE("idle connections from agents count against neither a service's limit 
   }
 }
 
+TEST_CASE("connections without an authorized request stay within seven eighths of the service's limit") {
+  for (const bool denied : {true, false}) {
+    for (const std::uint32_t limit : {8U, 0U}) {
+      CAPTURE(denied);
+      CAPTURE(limit);
+      LimitedSite site({.connections_max = 128, .connections_per_service_max = limit != 0 ? 64U : 8U});
+      Host& host = site.two.b;
+      limit_db(host, limit);
+      site.add_idle(1);
+      host.rules({}, model::IntentionAction::Deny);
+      host.publish();
+      for (int n = 0; n < 7; ++n) {
+        AgentConnection& agent = site.agents.emplace_back(site);
+        REQUIRE(site.two.until([&] { return agent.session->knows_upgrades(); }));
+        if (denied) EXPECT_EQ(agent.call(), 403);
+      }
+      AgentConnection excess(site);
+      EXPECT_EQ(excess.call(), 503);
+      EXPECT_EQ(excess.requests.back().answer.headers.get("x-meshd-reason").value_or(""), "OVERLOADED");
+      EXPECT(site.two.until([&] { return excess.observer.closed; }));
+
+      host.allow_all();
+      host.publish();
+      EXPECT_EQ(site.agents.front().call(), 200);
+      EXPECT_EQ(site.agents.back().call(), 200);  // which frees its slot
+      site.add_idle(2);
+    }
+  }
+}
+
+TEST_CASE("unused connections from agents do not close a service with a small limit to new ones") {
+  LimitedSite site;
+  limit_db(site.two.b, 1);
+  for (int n = 0; n < 3; ++n) site.agents.emplace_back(site);
+  site.add_idle(1);
+}
+
 TEST_CASE("a connection from an agent holds one slot of the service until its last request ends") {
   LimitedSite site;
   AgentConnection busy(site);
