@@ -26,19 +26,29 @@ std::shared_ptr<KeepAliveServer> KeepAliveTable::server_at(const Endpoint& addre
 template <class Fn>
 void KeepAliveServer::change(Fn&& fn) {
   const auto change_and_publish = [&](State& state) {
+    const bool had_capacity = state.policy.capacity() >= kKeepCapacityMin;
     fn(state);
+    if (had_capacity && state.policy.capacity() < kKeepCapacityMin) state.lost_capacity = true;
     has_room_.store(state.policy.has_room(), std::memory_order_relaxed);
-    has_surplus_.store(state.policy.surplus() != 0, std::memory_order_relaxed);
+    has_surplus_.store(state.lost_capacity || state.policy.surplus() != 0, std::memory_order_relaxed);
     unverified_.store(state.policy.is_unverified(), std::memory_order_relaxed);
     next_trial_.store(state.policy.next_trial(), std::memory_order_relaxed);
   };
   state_.change(change_and_publish, Monitor<State>::Wake::Nobody);
 }
 
+void KeepAliveServer::subscribe(const Loop& loop, std::weak_ptr<KeepAliveObserver> pool) {
+  change([&](State& state) {
+    std::erase_if(state.subscribers, [](const auto& subscriber) { return subscriber.second.expired(); });
+    state.subscribers.emplace_back(loop.ref(), std::move(pool));
+  });
+}
+
 void KeepAliveServer::revoke_surplus() {
   if (!has_surplus_.load(std::memory_order_relaxed)) return;
-  std::vector<std::pair<LoopRef, std::weak_ptr<KeepAliveObserver>>> owners;
+  Pools owners;
   change([&](State& state) {
+    if (std::exchange(state.lost_capacity, false)) owners = state.subscribers;
     while (state.policy.surplus() != 0) {
       const bool spares_witness = state.kept.front() == state.witness && state.kept.size() > 1;
       KeepAliveLease& oldest = *state.kept[spares_witness ? 1 : 0];
@@ -92,7 +102,7 @@ KeepAliveLease::KeepAliveLease(KeepAliveServer& server, Loop& loop, std::weak_pt
 }
 
 KeepAliveLease::~KeepAliveLease() {
-  server_.change([this](auto& state) { server_.remove(state, *this); });
+  if (!closed_) server_.change([this](auto& state) { server_.remove(state, *this); });
 }
 
 void KeepAliveLease::watch() {
@@ -109,11 +119,12 @@ void KeepAliveLease::stalled() {
 }
 
 void KeepAliveLease::on_dial_failed() {
-  server_.change([](auto& state) { state.policy.on_dial_failed(); });
+  server_.change([](auto& state) { state.policy.forget_capacity(); });
   server_.revoke_surplus();
 }
 
-void KeepAliveLease::on_request() {
+void KeepAliveLease::on_request(const HttpRequest& head) {
+  upgrading_ = !head.upgrade.empty();
   phase_ = Phase::Requested;
   requested_at_ = loop_.turn_began();
   if (!served_) watch();
@@ -139,8 +150,10 @@ void KeepAliveLease::on_idle(MonoTime now) {
 void KeepAliveLease::on_closed(bool cancelled) {
   const MonoTime now = loop_.now();
   const bool crossed = phase_ == Phase::Requested && !cancelled;  // the request met the server's close
+  closed_ = true;
   server_.change([&](auto& state) {
     server_.remove(state, *this);
+    if (upgrading_ && phase_ == Phase::Requested) return state.policy.forget_capacity();
     if (!served_) return;
     state.policy.on_lost(now);
     if (phase_ != Phase::Idle && !crossed) return;
@@ -163,7 +176,7 @@ MonoTime KeepAliveLease::keep(MonoTime now) {
 }
 
 bool KeepAliveLease::try_reuse(bool repeatable) {
-  if (!served_) return false;
+  if (!served_ || loop_.turn_began() - dialed_at_ > kKeptAgeMax) return false;
   // The server's timer starts when it has written the response, which a slow client may read much later.
   const Duration idle = loop_.turn_began() - responded_at_;
   bool usable = false;

@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "base/monitor.h"
@@ -21,6 +22,7 @@
 namespace mesh::net {
 
 class KeepAliveLease;
+class KeepAliveObserver;
 class KeepAliveServer;
 
 // The servers to which some pool belongs. Any thread. REQUIRES that a shared_ptr owns it.
@@ -45,6 +47,8 @@ class KeepAliveServer {
  public:
   explicit KeepAliveServer(std::shared_ptr<KeepAliveTable> table) : table_(std::move(table)) {}
 
+  // For a pool that relies on has_room(). It gets on_revoked() whenever the capacity is lost.
+  void subscribe(const Loop& loop, std::weak_ptr<KeepAliveObserver> pool);
   // A hint that KeepAliveLease::keep() would succeed.
   [[nodiscard]] bool has_room() const { return has_room_.load(std::memory_order_relaxed); }
   // Revokes kept connections for which the policy has no room: the oldest first, and the witness last.
@@ -52,8 +56,11 @@ class KeepAliveServer {
 
  private:
   friend class KeepAliveLease;
+  using Pools = std::vector<std::pair<LoopRef, std::weak_ptr<KeepAliveObserver>>>;
   struct State {
     KeepAlivePolicy policy;
+    Pools subscribers;
+    bool lost_capacity = false;         // and the subscribers do not know yet
     std::vector<KeepAliveLease*> kept;  // the oldest first
     const KeepAliveLease* witness = nullptr;
   };
@@ -77,7 +84,7 @@ class KeepAliveServer {
 class KeepAliveObserver {
  public:
   virtual ~KeepAliveObserver() = default;
-  // KeepAliveLease::keep() now fails for one of its connections.
+  // KeepAliveLease::keep() may now fail for its connections.
   virtual void on_revoked() = 0;
   // A trial has no response, perhaps because the pool's other connections occupy the server.
   virtual void on_trial_stalled() = 0;
@@ -95,7 +102,7 @@ class KeepAliveLease {
   KeepAliveLease& operator=(const KeepAliveLease&) = delete;
 
   void on_dial_failed();
-  void on_request();
+  void on_request(const HttpRequest& head);
   void on_response(const HttpHeaders& headers);
   void on_idle(MonoTime now);
   // The pool did not choose this. cancelled: the request's owner did.
@@ -129,9 +136,12 @@ class KeepAliveLease {
   Standing standing_ = Standing::Open;  // under the server's lock
   bool served_ = false;                 // written under that lock
   bool witness_ = false;
+  bool upgrading_ = false;
+  bool closed_ = false;
   Phase phase_ = Phase::Dialing;
   Duration stall_time_{};
   Duration announced_{};
+  const MonoTime dialed_at_ = loop_.now();
   MonoTime requested_at_{};
   MonoTime responded_at_{};
   MonoTime idle_since_{};

@@ -116,7 +116,9 @@ void KeepAlivePolicy::on_idle_close(Duration idle, MonoTime now) {
   survived_ = std::min(survived_, idle);
 }
 
-Duration KeepAlivePolicy::safe_idle_time() const { return std::min(survived_, kKeptIdleTimeMax) / 2; }
+Duration KeepAlivePolicy::safe_idle_time() const {
+  return is_unverified() ? Duration{} : std::min(survived_, kKeptIdleTimeMax) / 2;
+}
 
 bool KeepAlivePolicy::needs_witness() const {
   return survived_ < kSurvivalMax && !(regular_ && survived_ >= timeout_ / 2);

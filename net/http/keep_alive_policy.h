@@ -20,6 +20,8 @@
 namespace mesh::net {
 
 inline constexpr Duration kKeptIdleTimeMax = seconds(60);
+// An older connection is not reused after a pause, so that requests leave a process that was replaced.
+inline constexpr Duration kKeptAgeMax = seconds(60);
 inline constexpr std::size_t kKeepCapacityMin = 3;
 // A new connection that has no response after this time may be waiting for a worker.
 inline constexpr Duration kStallTimeWithinCapacity = milliseconds(250);
@@ -40,7 +42,8 @@ class KeepAlivePolicy {
   // Follows on_gone(), unless the pool itself chose to close the connection.
   void on_lost(MonoTime now);
   void on_stall(bool trial, MonoTime now);
-  void on_dial_failed() { capacity_ = 0; }
+  // After a failed dial, or an upgrade, which may occupy a worker without being counted.
+  void forget_capacity() { capacity_ = 0; }
 
   [[nodiscard]] bool has_room() const;
   // If true, call on_unkept() when the connection is used or closed. Without room, it displaces an older

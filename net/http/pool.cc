@@ -317,7 +317,7 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::reuse_expired(bool repeatable)
 }
 
 std::unique_ptr<HttpStream> HttpClientPool::Core::ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
-  if (one.lease) one.lease->on_request();
+  if (one.lease) one.lease->on_request(head);
   auto stream = one.session->request(std::move(head), ends, observer);
   if (!one.session->free()) sessions.splice(sessions.end(), sessions, one.place);
   if (options.version == HttpPoolOptions::Version::Http2 && one.session->streams() > 1) spread(one);
@@ -632,6 +632,7 @@ void HttpClientPool::Core::on_trial_stalled() {
 HttpClientPool::HttpClientPool(Loop& loop, const HttpPoolOptions& options, Connect connect, UniqueFunction<void()> on_closed)
     : core_(std::make_shared<Core>(loop, options, std::move(connect))) {
   core_->on_closed = std::move(on_closed);
+  if (core_->keeps_idle) options.server->subscribe(loop, core_);
 }
 
 HttpClientPool::~HttpClientPool() {

@@ -135,7 +135,7 @@ net::HttpPoolOptions HttpPools::program_options(const LocalInstance& instance, s
   options.await_stream_limit = true;
   // No budget counts the shared connections, so they must leave descriptors for those that it does.
   options.connections_max = std::min(options.connections_max, worker_.limits().connections_max / 4 + 1);
-  if (keep_alive_ && protocol == model::Protocol::Http) options.server = keep_alive_->server_at(*find_dial(instance, port));
+  if (keep_alive_ && protocol == model::Protocol::Http && !instance.single_use_connections) options.server = keep_alive_->server_at(*find_dial(instance, port));
   return options;
 }
 

@@ -69,7 +69,7 @@ TEST_CASE("a stall, a failed dial and an unexpected close end all kept connectio
   KeepAlivePolicy policy = with_capacity(8, 2);
   EXPECT((policy.try_keep() && policy.try_keep()));
   SUBCASE("stall") { policy.on_stall(false, at(5000)); }
-  SUBCASE("dial") { policy.on_dial_failed(); }
+  SUBCASE("dial") { policy.forget_capacity(); }
   SUBCASE("close") { policy.on_idle_close(seconds(3), at(5000)); }
   EXPECT_EQ(policy.surplus(), 2U);
 }
@@ -106,8 +106,11 @@ TEST_CASE("a stalled trial is the last for ten minutes") {
 TEST_CASE("the capacity needs a trial after a time without connections") {
   KeepAlivePolicy policy = with_capacity(4, 0);
   open_served(policy, 1);
+  policy.on_announced(seconds(10));
+  EXPECT_EQ(policy.safe_idle_time(), Duration{});
   EXPECT((policy.is_unverified() && policy.try_trial(at(0))));
   open_served(policy, 1);
+  EXPECT_EQ(policy.safe_idle_time(), seconds(5));
   EXPECT_EQ(policy.next_trial(), kNever);
 }
 

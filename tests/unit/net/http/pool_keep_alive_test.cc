@@ -89,6 +89,18 @@ TEST_CASE("a kept connection closes when it may be in the way or is not needed")
   HttpClientPool& pool = site.pool_after_burst();
   REQUIRE_FALSE(site.connections[3].gone);
   SUBCASE("another pool's request gets no response") { site.send(site.add_pool(), "GET"); }
+  SUBCASE("another pool's connection becomes a WebSocket") {
+    HttpRequest head = http_request("GET", "/");
+    head.upgrade = "websocket";
+    HttpRecord& record = site.requests.emplace_back();
+    record.stream = site.add_pool().request(std::move(head), true, record);
+    settle(site.loop);
+    site.connections.at(4).stream->feed(
+        "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: websocket\r\n\r\n");
+    REQUIRE(record.connection.has_value());
+    settle(site.loop);
+    EXPECT_FALSE(site.server->has_room());
+  }
   SUBCASE("the pool retires") { pool.retire(); }
   SUBCASE("the instance is removed") { pool.stop_keeping(); }
   EXPECT(wait_for(site.loop, [&] { return site.connections[3].gone; }));
