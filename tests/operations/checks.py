@@ -117,13 +117,15 @@ def closed_destinations(site):
 
 
 def is_deserved(node, finding):
-    """Whether a warning correctly describes what the operator configured, or a kill."""
+    """Whether a warning correctly describes what the operator configured, a kill or a revert."""
     site, text = node.site, f"{finding['Where']} {finding['What']}"
     words = set(re.findall(r"[\w-]+", text))
     if finding["Level"] != "warning":
         return False
     if finding["Check"] == "crashes":
         return node.was_killed
+    if finding["Check"] == "reverted":
+        return site.was_reverted
     if finding["Check"] == "health":
         return finding["Where"] == STORE and node is site.replica
     if finding["Check"] == "exports":

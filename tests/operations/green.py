@@ -30,6 +30,8 @@ def is_intended(site, problem):
     """The client makes some calls in vain, and the store's replica always fails its check."""
     if problem["Kind"] == "check":
         return (problem.get("Service"), problem.get("Node")) == (STORE, site.replica.name)
+    if problem["Rule"] == "reverted-servers":
+        return site.was_reverted and problem["Severity"] == "warning"
     return problem.get("Denial") or problem.get("Service") in checks.closed_destinations(site)
 
 

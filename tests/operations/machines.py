@@ -101,6 +101,7 @@ def restore_image(node):
         timeline.oldest = position
     if site.servers == [node]:
         site.rewind(image.ledger)
+        site.was_reverted = True
         site.world.unfinished[f"the recovery of {node.name}"] = lambda: recover(node)
 
 

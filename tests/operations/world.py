@@ -249,6 +249,7 @@ class Site:
         self.changes = []  # (index in the history, delta), for undo
         self.saved = {}  # "snapshot" or "backup": the ledger at that time
         self.primary = None  # of the store
+        self.was_reverted = False  # its only server
         self.free_addresses = itertools.cycle(f"10.77.0.{number}" for number in range(50, 250))
 
     @property
