@@ -184,6 +184,10 @@ bool ClientCore::step(ByteView& input) {
 void ClientCore::head_arrived() {
   HttpResponse head = parser.take_head();
   if (head.status == 101 && !upgrading) return broken(error(Code::Corrupt, "the server switched protocols without an upgrade request"));
+  if (options.is_spare && complete == 0 && idempotent && (head.status == 429 || head.status == 503)) {
+    answered = false;
+    return broken(error(Code::Unavailable, "the server rejected another connection with status {}", head.status));
+  }
   const std::string_view upgrade = head.headers.get("upgrade").value_or("");
   if (head.status >= 200 && observer != nullptr) observer->on_response(head.headers);
   dropped = drop_connection_headers(head.headers);
@@ -311,7 +315,7 @@ void ClientCore::on_failed(const Error& why) {
 void ClientCore::broken(Error why) {
   if (stream == nullptr) return;
   HttpStreamObserver* const to = std::exchange(user, nullptr);
-  const bool again = complete != 0 && !answered && idempotent;
+  const bool again = (complete != 0 || options.is_spare) && !answered && idempotent;
   let_go();
   finish(why);
   if (to != nullptr) to->on_reset({std::move(why), again ? HttpReset::Again::Here : HttpReset::Again::No});

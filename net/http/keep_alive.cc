@@ -31,7 +31,6 @@ void KeepAliveServer::change(Fn&& fn) {
     if (had_capacity && state.policy.capacity() < kKeepCapacityMin) state.lost_capacity = true;
     has_room_.store(state.policy.has_room(), std::memory_order_relaxed);
     has_surplus_.store(state.lost_capacity || state.policy.surplus() != 0, std::memory_order_relaxed);
-    unverified_.store(state.policy.is_unverified(), std::memory_order_relaxed);
     next_trial_.store(state.policy.next_trial(), std::memory_order_relaxed);
   };
   state_.change(change_and_publish, Monitor<State>::Wake::Nobody);
@@ -42,6 +41,12 @@ void KeepAliveServer::subscribe(const Loop& loop, std::weak_ptr<KeepAliveObserve
     std::erase_if(state.subscribers, [](const auto& subscriber) { return subscriber.second.expired(); });
     state.subscribers.emplace_back(loop.ref(), std::move(pool));
   });
+}
+
+bool KeepAliveServer::try_trial(MonoTime now) {
+  bool granted = false;
+  change([&](State& state) { granted = state.policy.try_trial(now); });
+  return granted;
 }
 
 void KeepAliveServer::revoke_surplus() {
@@ -102,7 +107,7 @@ KeepAliveLease::KeepAliveLease(KeepAliveServer& server, Loop& loop, std::weak_pt
 }
 
 KeepAliveLease::~KeepAliveLease() {
-  if (!closed_) server_.change([this](auto& state) { server_.remove(state, *this); });
+  server_.change([this](auto& state) { server_.remove(state, *this); });
 }
 
 void KeepAliveLease::watch() {
@@ -113,7 +118,7 @@ void KeepAliveLease::watch() {
 
 void KeepAliveLease::stalled() {
   if (phase_ == Phase::Idle) return stall_timer_.reset();  // another connection has taken its request
-  server_.change([this](auto& state) { state.policy.on_stall(trial_, loop_.now()); });
+  server_.change([this](auto& state) { state.policy.on_rejected(trial_, loop_.now()); });
   server_.revoke_surplus();
   if (const auto pool = trial_ ? pool_.lock() : nullptr) pool->on_trial_stalled();
 }
@@ -140,6 +145,7 @@ void KeepAliveLease::on_response(const HttpHeaders& headers) {
     served_ = true;
     state.policy.on_first_response(responded_at_);
   });
+  server_.revoke_surplus();
 }
 
 void KeepAliveLease::on_idle(MonoTime now) {
@@ -150,10 +156,10 @@ void KeepAliveLease::on_idle(MonoTime now) {
 void KeepAliveLease::on_closed(bool cancelled) {
   const MonoTime now = loop_.now();
   const bool crossed = phase_ == Phase::Requested && !cancelled;  // the request met the server's close
-  closed_ = true;
   server_.change([&](auto& state) {
     server_.remove(state, *this);
     if (upgrading_ && phase_ == Phase::Requested) return state.policy.forget_capacity();
+    if (!served_ && !cancelled) state.policy.on_rejected(trial_, now);
     if (!served_) return;
     state.policy.on_lost(now);
     if (phase_ != Phase::Idle && !crossed) return;
@@ -192,15 +198,10 @@ bool KeepAliveLease::try_reuse(bool repeatable) {
   return usable;
 }
 
-bool KeepAliveLease::try_trial(bool expired) {
-  const MonoTime now = loop_.turn_began();
-  if (!served_ || now < server_.next_trial_.load(std::memory_order_relaxed)) return false;
-  // Only trials in quick succession add up, and a slow response would look like a stall.
-  const bool may_raise_capacity = !expired && responded_at_ - requested_at_ < kStallTimeBeyondCapacity / 2;
-  if (!may_raise_capacity && !server_.unverified_.load(std::memory_order_relaxed)) return false;
-  bool granted = false;
-  server_.change([&](auto& state) { granted = state.policy.try_trial(now); });
-  return granted;
+// A slow response would look like a stall.
+bool KeepAliveLease::wants_trial() const {
+  return served_ && loop_.turn_began() >= server_.next_trial_.load(std::memory_order_relaxed) &&
+         responded_at_ - requested_at_ < kStallTimeBeyondCapacity / 2;
 }
 
 }  // namespace mesh::net

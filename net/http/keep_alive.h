@@ -51,6 +51,8 @@ class KeepAliveServer {
   void subscribe(const Loop& loop, std::weak_ptr<KeepAliveObserver> pool);
   // A hint that KeepAliveLease::keep() would succeed.
   [[nodiscard]] bool has_room() const { return has_room_.load(std::memory_order_relaxed); }
+  // Takes one from the budget of trials.
+  [[nodiscard]] bool try_trial(MonoTime now);
   // Revokes kept connections for which the policy has no room: the oldest first, and the witness last.
   void revoke_surplus();
 
@@ -76,7 +78,6 @@ class KeepAliveServer {
   // Copies of the policy's answers, for use without the lock.
   std::atomic<bool> has_room_ = false;
   std::atomic<bool> has_surplus_ = false;
-  std::atomic<bool> unverified_ = false;
   std::atomic<MonoTime> next_trial_ = kNever;
 };
 
@@ -114,11 +115,11 @@ class KeepAliveLease {
   // Whether a request may use it after the pool's idle time. If not, it may become the witness.
   [[nodiscard]] bool try_reuse(bool repeatable);
   // Whether the next request should open another connection, with Purpose::Trial.
-  // expired: the pool's idle time has passed.
-  [[nodiscard]] bool try_trial(bool expired);
+  [[nodiscard]] bool wants_trial() const;
   // It stays unused, to show how long the server allows that. A server has at most one.
   [[nodiscard]] bool is_witness() const { return witness_; }
 
+  [[nodiscard]] bool is_trial() const { return trial_; }
   [[nodiscard]] bool has_served() const { return served_; }
 
  private:
@@ -137,7 +138,6 @@ class KeepAliveLease {
   bool served_ = false;                 // written under that lock
   bool witness_ = false;
   bool upgrading_ = false;
-  bool closed_ = false;
   Phase phase_ = Phase::Dialing;
   Duration stall_time_{};
   Duration announced_{};

@@ -35,8 +35,7 @@ Duration KeepAlivePolicy::on_dial(bool trial) {
 }
 
 void KeepAlivePolicy::on_first_response(MonoTime now) {
-  if (++served_ > 1) unverified_ = false;
-  if (served_ <= capacity_) return;
+  if (++served_ <= capacity_) return;
   capacity_ = served_;
   confirmed_at_ = now + kCloseNoticeTime;
   if (capacity_ >= kKeepCapacityMin && kept_ < capacity_ / 2) wants_capacity_ = false;
@@ -44,7 +43,9 @@ void KeepAlivePolicy::on_first_response(MonoTime now) {
 
 void KeepAlivePolicy::on_gone(bool served) {
   --open_;
-  if (served && --served_ == 0) unverified_ = true;
+  if (!served || --served_ != 0) return;
+  capacity_ = 0;
+  survived_ = announced_ = {};
 }
 
 // The server may have closed this connection first, and only then served the one that raised the capacity.
@@ -52,7 +53,7 @@ void KeepAlivePolicy::on_lost(MonoTime now) {
   if (now < confirmed_at_) capacity_ = std::min(capacity_, served_);
 }
 
-void KeepAlivePolicy::on_stall(bool trial, MonoTime now) {
+void KeepAlivePolicy::on_rejected(bool trial, MonoTime now) {
   capacity_ = 0;
   if (!trial) return;
   trials_left_ = 0;
@@ -78,7 +79,7 @@ std::size_t KeepAlivePolicy::surplus() const {
 }
 
 MonoTime KeepAlivePolicy::next_trial() const {
-  if (!wants_capacity_ && !is_unverified()) return kNever;
+  if (!wants_capacity_) return kNever;
   return trials_left_ > 0 ? MonoTime{} : period_ends_;
 }
 
@@ -113,12 +114,10 @@ void KeepAlivePolicy::on_idle_close(Duration idle, MonoTime now) {
   timeout_ = idle;
   if (!regular_) capacity_ = 0;  // the server may be overloaded, or restarting with other settings
   if (idle < survived_ || !regular_) lowered_at_ = now;
-  survived_ = std::min(survived_, idle);
+  survived_ = regular_ ? std::min(survived_, idle) : Duration{};
 }
 
-Duration KeepAlivePolicy::safe_idle_time() const {
-  return is_unverified() ? Duration{} : std::min(survived_, kKeptIdleTimeMax) / 2;
-}
+Duration KeepAlivePolicy::safe_idle_time() const { return std::min(survived_, kKeptIdleTimeMax) / 2; }
 
 bool KeepAlivePolicy::needs_witness() const {
   return survived_ < kSurvivalMax && !(regular_ && survived_ >= timeout_ / 2);

@@ -9,7 +9,9 @@
 // A connection is *kept* if it outlasts the pool's idle time. Kept ones take at most half of the capacity,
 // and never its last slot.
 //
-// Trial: a request that opens a connection although one is free, to prove more capacity.
+// Trial: a repeatable request that opens a connection although one is free, to prove more capacity.
+//
+// With no connection open, the server could be replaced unnoticed, so both must then be proved again.
 #pragma once
 
 #include <cstddef>
@@ -34,14 +36,15 @@ inline constexpr Duration kTrialPeriod = minutes(5);
 
 class KeepAlivePolicy {
  public:
-  // Returns how long its first response may take before on_stall(). Zero: there is no limit.
+  // Returns how long its first response may take before on_rejected(). Zero: there is no limit.
   [[nodiscard]] Duration on_dial(bool trial);
   void on_first_response(MonoTime now);
   // Ends each on_dial(). served: the connection has had a response.
   void on_gone(bool served);
   // Follows on_gone(), unless the pool itself chose to close the connection.
   void on_lost(MonoTime now);
-  void on_stall(bool trial, MonoTime now);
+  // A new connection has stalled, or was closed without a response.
+  void on_rejected(bool trial, MonoTime now);
   // After a failed dial, or an upgrade, which may occupy a worker without being counted.
   void forget_capacity() { capacity_ = 0; }
 
@@ -56,8 +59,6 @@ class KeepAlivePolicy {
 
   // kNever: no trial is needed.
   [[nodiscard]] MonoTime next_trial() const;
-  // With no connection open, the server could have been replaced unnoticed.
-  [[nodiscard]] bool is_unverified() const { return unverified_ && capacity_ >= kKeepCapacityMin; }
   [[nodiscard]] bool try_trial(MonoTime now);
 
   // The timeout in a connection's latest response; zero if it had none.
@@ -78,7 +79,6 @@ class KeepAlivePolicy {
   std::size_t capacity_ = 0;
   MonoTime confirmed_at_{};  // until then, the capacity may include a connection that is already closed
   bool wants_capacity_ = false;
-  bool unverified_ = false;
   int trials_left_ = 0;
   MonoTime period_ends_{};
 

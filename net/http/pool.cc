@@ -124,9 +124,12 @@ struct HttpClientPool::Core final : KeepAliveObserver, std::enable_shared_from_t
   struct Kept;
   using Sessions = std::list<std::unique_ptr<Kept>>;
   struct Kept final : HttpClientObserver {
-    Kept(Core& owner, std::unique_ptr<ByteStream> stream) : pool(owner), idle_since(owner.loop.now()) {
+    Kept(Core& owner, std::unique_ptr<ByteStream> stream, std::unique_ptr<KeepAliveLease> leased)
+        : pool(owner), lease(std::move(leased)), idle_since(owner.loop.now()) {
       const bool http2 = pool.options.version == HttpPoolOptions::Version::Http2;
-      session = http2 ? ask_by_http2(std::move(stream), pool.options.http2, *this) : ask_by_http1(std::move(stream), pool.options.http1, *this);
+      Http1ClientOptions http1 = pool.options.http1;
+      http1.is_spare = lease && lease->is_trial();
+      session = http2 ? ask_by_http2(std::move(stream), pool.options.http2, *this) : ask_by_http1(std::move(stream), http1, *this);
     }
     void on_free() override { pool.freed(*this); }
     void on_response(const HttpHeaders& headers) override {
@@ -167,7 +170,9 @@ struct HttpClientPool::Core final : KeepAliveObserver, std::enable_shared_from_t
   [[nodiscard]] bool waits_for_settings() const;
   [[nodiscard]] bool is_last(const Kept& one) const;
   [[nodiscard]] Kept* find_open(Http2Load load) const;
+  [[nodiscard]] bool has_just_lost_connection() const;
   [[nodiscard]] Kept* reuse_expired(bool repeatable);
+  [[nodiscard]] bool try_trial(Kept& free);
   std::unique_ptr<HttpStream> ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   void forget_abandoned();
@@ -306,10 +311,19 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::find_open(Http2Load load) cons
   return found == sessions.end() ? nullptr : found->get();
 }
 
+// The next request may then be a repetition, and there is no second one.
+bool HttpClientPool::Core::has_just_lost_connection() const {
+  return std::ranges::any_of(sessions, [](const auto& one) { return !one->session->free() && one->session->streams() == 0; });
+}
+
+bool HttpClientPool::Core::try_trial(Kept& free) {
+  return free.lease->wants_trial() && connecting.empty() && sessions.size() < options.connections_max && !has_just_lost_connection() &&
+         options.server->try_trial(loop.turn_began());
+}
+
 // The first connection, if the request may use it. REQUIRES that it is free, and that free_one() is null.
 HttpClientPool::Core::Kept* HttpClientPool::Core::reuse_expired(bool repeatable) {
-  // This may be the repetition of a request that has just lost its connection. There is no second one.
-  if (std::ranges::any_of(sessions, [](const auto& one) { return !one->session->free() && one->session->streams() == 0; })) return nullptr;
+  if (has_just_lost_connection()) return nullptr;
   Kept& one = *sessions.front();
   if (one.closing || one.is_witness() || !one.lease->try_reuse(repeatable)) return nullptr;
   one.outlasts = false;
@@ -368,11 +382,11 @@ std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest&& head, bo
   const Sharing sharing = sharing_of(head, ends);
   Kept* free = waiting.empty() ? free_one(!head.upgrade.empty(), sharing) : nullptr;
   if (keeps_idle && waiting.empty() && !sessions.empty() && sessions.front()->session->free()) {
-    if (sessions.size() + connecting.size() < options.connections_max && connecting.empty() && sessions.front()->lease->try_trial(free == nullptr)) {
+    if (free == nullptr) {
+      free = reuse_expired(ends && head.upgrade.empty() && is_idempotent(head.method));
+    } else if (is_safe_request(head, ends) && try_trial(*free)) {
       connect_one(KeepAliveLease::Purpose::Trial);
       free = nullptr;
-    } else if (free == nullptr) {
-      free = reuse_expired(ends && head.upgrade.empty() && is_idempotent(head.method));
     }
   }
   if (free != nullptr && sharing == Sharing::Any) return ask(*free, std::move(head), ends, observer);
@@ -453,9 +467,8 @@ void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<By
     if (result.error().code == Code::Timeout) return dial_timed_out(result.error(), loop.now() - began);
     return fail_waiting(result.error());
   }
-  sessions.push_front(std::make_unique<Kept>(*this, std::move(*result)));
+  sessions.push_front(std::make_unique<Kept>(*this, std::move(*result), std::move(lease)));
   sessions.front()->place = sessions.begin();
-  sessions.front()->lease = std::move(lease);
   freed(*sessions.front());
   connect_more();  // for those that it could not take
 }

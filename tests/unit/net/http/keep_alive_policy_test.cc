@@ -68,7 +68,7 @@ TEST_CASE("kept connections take at most half of the capacity, and never its las
 TEST_CASE("a stall, a failed dial and an unexpected close end all kept connections") {
   KeepAlivePolicy policy = with_capacity(8, 2);
   EXPECT((policy.try_keep() && policy.try_keep()));
-  SUBCASE("stall") { policy.on_stall(false, at(5000)); }
+  SUBCASE("stall") { policy.on_rejected(false, at(5000)); }
   SUBCASE("dial") { policy.forget_capacity(); }
   SUBCASE("close") { policy.on_idle_close(seconds(3), at(5000)); }
   EXPECT_EQ(policy.surplus(), 2U);
@@ -99,19 +99,18 @@ TEST_CASE("a stalled trial is the last for ten minutes") {
   EXPECT_FALSE(policy.try_keep());
   EXPECT(policy.try_trial(at(0)));
   EXPECT_EQ(policy.on_dial(true), kStallTimeBeyondCapacity);
-  policy.on_stall(true, at(25));
+  policy.on_rejected(true, at(25));
   EXPECT_EQ(policy.next_trial(), at(25) + minutes(10));
 }
 
-TEST_CASE("the capacity needs a trial after a time without connections") {
-  KeepAlivePolicy policy = with_capacity(4, 0);
-  open_served(policy, 1);
-  policy.on_announced(seconds(10));
+TEST_CASE("a server inherits no capacity or timeout after a time without connections") {
+  KeepAlivePolicy policy = with_capacity(8, 1);
+  policy.on_survived(at(0), at(50'000));
+  policy.on_gone(true);
+  open_served(policy, 2);
   EXPECT_EQ(policy.safe_idle_time(), Duration{});
-  EXPECT((policy.is_unverified() && policy.try_trial(at(0))));
-  open_served(policy, 1);
-  EXPECT_EQ(policy.safe_idle_time(), seconds(5));
-  EXPECT_EQ(policy.next_trial(), kNever);
+  EXPECT_FALSE(policy.try_keep());
+  EXPECT(policy.try_trial(at(0)));
 }
 
 TEST_CASE("the safe idle time is half of what is announced or was survived, within a limit") {
@@ -132,9 +131,9 @@ TEST_CASE("an early close lowers the safe idle time, and only later survival rai
   KeepAlivePolicy policy;
   policy.on_announced(seconds(60));
   policy.on_idle_close(seconds(2), at(30'000));
-  EXPECT_EQ(policy.safe_idle_time(), seconds(1));
+  EXPECT_EQ(policy.safe_idle_time(), Duration{});
   policy.on_announced(seconds(59));
-  policy.on_survived(at(0), at(31'000));
+  policy.on_survived(at(0), at(32'000));
   EXPECT_EQ(policy.safe_idle_time(), seconds(1));
   policy.on_survived(at(0), at(40'000));
   EXPECT_EQ(policy.safe_idle_time(), seconds(5));

@@ -111,7 +111,20 @@ TEST_CASE("no connection is kept beyond the limit for all servers") {
   EXPECT(site.pool_after_burst().empty());
 }
 
-TEST_CASE("a trial that a single-threaded server leaves waiting closes the connection in its way") {
+TEST_CASE("a kept connection gives up the server's last slot when another one is served") {
+  Site site;
+  site.pool_after_burst();
+  HttpClientPool& busy = site.add_pool();
+  for (std::size_t n = 4; n < 7; ++n) {
+    site.requests.emplace_back().stream = busy.request(http_request("GET", "/"), true, site.requests.back());
+    settle(site.loop);
+    site.connections.at(n).stream->feed("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n");
+  }
+  settle(site.loop);
+  EXPECT(site.connections[3].gone);
+}
+
+TEST_CASE("a trial costs no request at a server that allows only one connection") {
   Site site;
   HttpClientPool& quiet = site.add_pool();
   site.send(quiet, "GET");
@@ -121,19 +134,34 @@ TEST_CASE("a trial that a single-threaded server leaves waiting closes the conne
   HttpClientPool& pool = site.add_pool(hours(1));
   site.send(pool, "GET");
   site.respond(1);
-  // A trial needs a fast response, and these take no time on the loop's clock.
-  std::size_t sent = 0;
-  for (; site.connections.size() == 2 && sent < 2; ++sent) {
+  // A trial needs a fast response, and this takes no time on the loop's clock.
+  const auto start = [&](const char* method) -> HttpRecord& {
     HttpRecord& record = site.requests.emplace_back();
-    record.stream = pool.request(http_request("POST", "/"), true, record);
-    if (site.connections.size() == 2) site.respond(1);
+    record.stream = pool.request(http_request(method, "/"), true, record);
+    return record;
+  };
+  for (int n = 0; n < 2; ++n) {
+    start("POST");
+    site.respond(1);
   }
+  EXPECT_EQ(site.connections.size(), 2U);
+  const HttpRecord& trial = start("GET");
   REQUIRE(site.connections.size() == 3);
-  REQUIRE(wait_for(site.loop, [&] { return site.connections[1].gone; }));
-  site.respond(2);
-  EXPECT(site.requests.back().ended);
-  site.send(pool, "POST");
-  EXPECT_EQ(site.connections.size(), 3U);
+  REQUIRE(wait_for(site.loop, [&] { return !site.connections[2].output.empty(); }));
+
+  SUBCASE("it leaves the second one waiting") {
+    REQUIRE(wait_for(site.loop, [&] { return site.connections[1].gone; }));
+    site.respond(2);
+    EXPECT(trial.ended);
+  }
+  SUBCASE("it rejects the second one") {
+    SUBCASE("by a close") { site.connections[2].stream->feed_end(); }
+    SUBCASE("by a status") { site.connections[2].stream->feed("HTTP/1.1 503 Busy\r\n\r\n"); }
+    REQUIRE(trial.reset.has_value());
+    EXPECT(trial.reset->again == HttpReset::Again::Here);
+    settle(site.loop);
+  }
+  EXPECT_FALSE(site.server->try_trial(site.loop.now()));
 }
 
 }  // namespace mesh::net::pool_keep_alive_test
