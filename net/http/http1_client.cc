@@ -64,6 +64,7 @@ struct ClientCore final : Http1Core {
   bool answer_ended = false;
   bool idempotent = false;
   bool reusable = true;
+  bool may_be_rejected = options.is_spare;  // until the first response
   std::unique_ptr<StreamOptions> unshared;  // set while the stream has a request's share
   Duration flush_poll{};
   std::optional<Timer> flush_timer;
@@ -184,7 +185,7 @@ bool ClientCore::step(ByteView& input) {
 void ClientCore::head_arrived() {
   HttpResponse head = parser.take_head();
   if (head.status == 101 && !upgrading) return broken(error(Code::Corrupt, "the server switched protocols without an upgrade request"));
-  if (options.is_spare && complete == 0 && idempotent && (head.status == 429 || head.status == 503)) {
+  if (std::exchange(may_be_rejected, false) && idempotent && head.closes && (head.status == 429 || head.status == 503)) {
     answered = false;
     return broken(error(Code::Unavailable, "the server rejected another connection with status {}", head.status));
   }

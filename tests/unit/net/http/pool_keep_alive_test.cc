@@ -156,7 +156,7 @@ TEST_CASE("a trial costs no request at a server that allows only one connection"
   }
   SUBCASE("it rejects the second one") {
     SUBCASE("by a close") { site.connections[2].stream->feed_end(); }
-    SUBCASE("by a status") { site.connections[2].stream->feed("HTTP/1.1 503 Busy\r\n\r\n"); }
+    SUBCASE("by a status") { site.connections[2].stream->feed("HTTP/1.0 503 Busy\r\n\r\n"); }
     REQUIRE(trial.reset.has_value());
     EXPECT(trial.reset->again == HttpReset::Again::Here);
     settle(site.loop);
