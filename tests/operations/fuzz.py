@@ -162,7 +162,7 @@ def parse_options():
     if not options.print and not Path(episode.Programs(options.build).meshd).exists():
         parser.error(f"{options.build} has no daemon/meshd; specify a build folder")
     try:
-        options.replay = options.replay and plans.parse(options.replay.read())
+        options.plan = options.replay and plans.parse(options.replay.read())
     except ValueError as error:
         parser.error(f"{options.replay.name}: {error}")
     return options
@@ -174,7 +174,7 @@ def main():
     generate = plans.generate_teams if options.teams else plans.generate
     queue = ((f"seed {seed}", generate(seed, options.actions, options.small)) for seed in seeds)
     if options.replay:
-        queue = iter([("replay", options.replay)])
+        queue = iter([(f"replay {Path(options.replay.name).name}", options.plan)])
     if options.print:
         return print(plans.text_of(next(queue)[1]), end="")
     return Fuzzer(options).main(queue)
