@@ -64,7 +64,6 @@ struct ClientCore final : Http1Core {
   bool answer_ended = false;
   bool idempotent = false;
   bool reusable = true;
-  bool may_be_rejected = options.is_spare;  // until the first response
   std::unique_ptr<StreamOptions> unshared;  // set while the stream has a request's share
   Duration flush_poll{};
   std::optional<Timer> flush_timer;
@@ -185,10 +184,6 @@ bool ClientCore::step(ByteView& input) {
 void ClientCore::head_arrived() {
   HttpResponse head = parser.take_head();
   if (head.status == 101 && !upgrading) return broken(error(Code::Corrupt, "the server switched protocols without an upgrade request"));
-  if (std::exchange(may_be_rejected, false) && idempotent && head.closes && (head.status == 429 || head.status == 503)) {
-    answered = false;
-    return broken(error(Code::Unavailable, "the server rejected another connection with status {}", head.status));
-  }
   const std::string_view upgrade = head.headers.get("upgrade").value_or("");
   if (head.status >= 200 && observer != nullptr) observer->on_response(head.headers);
   dropped = drop_connection_headers(head.headers);
@@ -316,7 +311,7 @@ void ClientCore::on_failed(const Error& why) {
 void ClientCore::broken(Error why) {
   if (stream == nullptr) return;
   HttpStreamObserver* const to = std::exchange(user, nullptr);
-  const bool again = (complete != 0 || options.is_spare) && !answered && idempotent;
+  const bool again = complete != 0 && !answered && idempotent;
   let_go();
   finish(why);
   if (to != nullptr) to->on_reset({std::move(why), again ? HttpReset::Again::Here : HttpReset::Again::No});

@@ -31,7 +31,6 @@ void KeepAliveServer::change(Fn&& fn) {
     if (had_capacity && state.policy.capacity() < kKeepCapacityMin) state.lost_capacity = true;
     has_room_.store(state.policy.has_room(), std::memory_order_relaxed);
     has_surplus_.store(state.lost_capacity || state.policy.surplus() != 0, std::memory_order_relaxed);
-    next_trial_.store(state.policy.next_trial(), std::memory_order_relaxed);
   };
   state_.change(change_and_publish, Monitor<State>::Wake::Nobody);
 }
@@ -41,12 +40,6 @@ void KeepAliveServer::subscribe(const Loop& loop, std::weak_ptr<KeepAliveObserve
     std::erase_if(state.subscribers, [](const auto& subscriber) { return subscriber.second.expired(); });
     state.subscribers.emplace_back(loop.ref(), std::move(pool));
   });
-}
-
-bool KeepAliveServer::try_trial(MonoTime now) {
-  bool granted = false;
-  change([&](State& state) { granted = state.policy.try_trial(now); });
-  return granted;
 }
 
 void KeepAliveServer::revoke_surplus() {
@@ -99,10 +92,9 @@ void KeepAliveServer::remove(State& state, KeepAliveLease& lease) {
 
 // ---- a connection ----
 
-KeepAliveLease::KeepAliveLease(KeepAliveServer& server, Loop& loop, std::weak_ptr<KeepAliveObserver> pool,
-                               Purpose purpose)
-    : server_(server), loop_(loop), pool_(std::move(pool)), trial_(purpose == Purpose::Trial) {
-  server_.change([this](auto& state) { stall_time_ = state.policy.on_dial(trial_); });
+KeepAliveLease::KeepAliveLease(KeepAliveServer& server, Loop& loop, std::weak_ptr<KeepAliveObserver> pool)
+    : server_(server), loop_(loop), pool_(std::move(pool)) {
+  server_.change([this](auto& state) { stall_time_ = state.policy.on_dial(); });
   watch();
 }
 
@@ -118,12 +110,10 @@ void KeepAliveLease::watch() {
 
 void KeepAliveLease::stalled() {
   if (phase_ == Phase::Idle) return stall_timer_.reset();  // another connection has taken its request
-  server_.change([this](auto& state) { state.policy.on_rejected(trial_, loop_.now()); });
-  server_.revoke_surplus();
-  if (const auto pool = trial_ ? pool_.lock() : nullptr) pool->on_trial_stalled();
+  forget_capacity();
 }
 
-void KeepAliveLease::on_dial_failed() {
+void KeepAliveLease::forget_capacity() {
   server_.change([](auto& state) { state.policy.forget_capacity(); });
   server_.revoke_surplus();
 }
@@ -159,7 +149,7 @@ void KeepAliveLease::on_closed(bool cancelled) {
   server_.change([&](auto& state) {
     server_.remove(state, *this);
     if (upgrading_ && phase_ == Phase::Requested) return state.policy.forget_capacity();
-    if (!served_ && !cancelled) state.policy.on_rejected(trial_, now);
+    if (!served_ && !cancelled) state.policy.forget_capacity();
     if (!served_) return;
     state.policy.on_lost(now);
     if (phase_ != Phase::Idle && !crossed) return;
@@ -196,12 +186,6 @@ bool KeepAliveLease::try_reuse(bool repeatable) {
   });
   server_.revoke_surplus();
   return usable;
-}
-
-// A slow response would look like a stall.
-bool KeepAliveLease::wants_trial() const {
-  return served_ && loop_.turn_began() >= server_.next_trial_.load(std::memory_order_relaxed) &&
-         responded_at_ - requested_at_ < kStallTimeBeyondCapacity / 2;
 }
 
 }  // namespace mesh::net

@@ -51,8 +51,6 @@ class KeepAliveServer {
   void subscribe(const Loop& loop, std::weak_ptr<KeepAliveObserver> pool);
   // A hint that KeepAliveLease::keep() would succeed.
   [[nodiscard]] bool has_room() const { return has_room_.load(std::memory_order_relaxed); }
-  // Takes one from the budget of trials.
-  [[nodiscard]] bool try_trial(MonoTime now);
   // Revokes kept connections for which the policy has no room: the oldest first, and the witness last.
   void revoke_surplus();
 
@@ -78,7 +76,6 @@ class KeepAliveServer {
   // Copies of the policy's answers, for use without the lock.
   std::atomic<bool> has_room_ = false;
   std::atomic<bool> has_surplus_ = false;
-  std::atomic<MonoTime> next_trial_ = kNever;
 };
 
 // A pool. It is called on its own loop, and may destroy the lease.
@@ -87,22 +84,19 @@ class KeepAliveObserver {
   virtual ~KeepAliveObserver() = default;
   // KeepAliveLease::keep() may now fail for its connections.
   virtual void on_revoked() = 0;
-  // A trial has no response, perhaps because the pool's other connections occupy the server.
-  virtual void on_trial_stalled() = 0;
 };
 
 // One connection, from the start of its dial. Destroy it before closing the connection. Loop thread only.
 class KeepAliveLease {
  public:
-  enum class Purpose : std::uint8_t { Request, Trial };
-
   // The server must outlive it.
-  KeepAliveLease(KeepAliveServer& server, Loop& loop, std::weak_ptr<KeepAliveObserver> pool, Purpose purpose);
+  KeepAliveLease(KeepAliveServer& server, Loop& loop, std::weak_ptr<KeepAliveObserver> pool);
   ~KeepAliveLease();
   KeepAliveLease(const KeepAliveLease&) = delete;
   KeepAliveLease& operator=(const KeepAliveLease&) = delete;
 
-  void on_dial_failed();
+  // The dial has failed or stalled, so the server may be full or restarting.
+  void forget_capacity();
   void on_request(const HttpRequest& head);
   void on_response(const HttpHeaders& headers);
   void on_idle(MonoTime now);
@@ -114,13 +108,8 @@ class KeepAliveLease {
   [[nodiscard]] MonoTime keep(MonoTime now);
   // Whether a request may use it after the pool's idle time. If not, it may become the witness.
   [[nodiscard]] bool try_reuse(bool repeatable);
-  // Whether the next request should open another connection, with Purpose::Trial.
-  [[nodiscard]] bool wants_trial() const;
   // It stays unused, to show how long the server allows that. A server has at most one.
   [[nodiscard]] bool is_witness() const { return witness_; }
-
-  [[nodiscard]] bool is_trial() const { return trial_; }
-  [[nodiscard]] bool has_served() const { return served_; }
 
  private:
   friend class KeepAliveServer;
@@ -133,7 +122,6 @@ class KeepAliveLease {
   KeepAliveServer& server_;
   Loop& loop_;
   const std::weak_ptr<KeepAliveObserver> pool_;
-  const bool trial_;
   Standing standing_ = Standing::Open;  // under the server's lock
   bool served_ = false;                 // written under that lock
   bool witness_ = false;

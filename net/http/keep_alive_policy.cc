@@ -28,9 +28,9 @@ Duration parse_keep_alive_timeout(std::string_view value) {
 
 // ---- capacity ----
 
-Duration KeepAlivePolicy::on_dial(bool trial) {
+Duration KeepAlivePolicy::on_dial() {
   ++open_;
-  if (!trial && capacity_ < kKeepCapacityMin) return {};
+  if (capacity_ < kKeepCapacityMin) return {};
   return open_ > capacity_ ? kStallTimeBeyondCapacity : kStallTimeWithinCapacity;
 }
 
@@ -38,7 +38,6 @@ void KeepAlivePolicy::on_first_response(MonoTime now) {
   if (++served_ <= capacity_) return;
   capacity_ = served_;
   confirmed_at_ = now + kCloseNoticeTime;
-  if (capacity_ >= kKeepCapacityMin && kept_ < capacity_ / 2) wants_capacity_ = false;
 }
 
 void KeepAlivePolicy::on_gone(bool served) {
@@ -53,19 +52,11 @@ void KeepAlivePolicy::on_lost(MonoTime now) {
   if (now < confirmed_at_) capacity_ = std::min(capacity_, served_);
 }
 
-void KeepAlivePolicy::on_rejected(bool trial, MonoTime now) {
-  capacity_ = 0;
-  if (!trial) return;
-  trials_left_ = 0;
-  period_ends_ = now + 2 * kTrialPeriod;
-}
-
 bool KeepAlivePolicy::has_room() const {
   return capacity_ >= kKeepCapacityMin && open_ < capacity_ && kept_ < capacity_ / 2;
 }
 
 bool KeepAlivePolicy::try_keep() {
-  wants_capacity_ = !has_room();
   if (capacity_ < kKeepCapacityMin || open_ >= capacity_) return false;
   ++kept_;
   return true;
@@ -76,21 +67,6 @@ std::size_t KeepAlivePolicy::surplus() const {
   const std::size_t over_half = kept_ - std::min(kept_, capacity_ / 2);
   const std::size_t over_spare = open_ < capacity_ ? 0 : open_ - capacity_ + 1;
   return std::min(kept_, std::max(over_half, over_spare));
-}
-
-MonoTime KeepAlivePolicy::next_trial() const {
-  if (!wants_capacity_) return kNever;
-  return trials_left_ > 0 ? MonoTime{} : period_ends_;
-}
-
-bool KeepAlivePolicy::try_trial(MonoTime now) {
-  if (now < next_trial()) return false;
-  if (now >= period_ends_) {
-    trials_left_ = kTrialsPerPeriodMax;
-    period_ends_ = now + kTrialPeriod;
-  }
-  --trials_left_;
-  return true;
 }
 
 // ---- timeout ----

@@ -9,8 +9,6 @@
 // A connection is *kept* if it outlasts the pool's idle time. Kept ones take at most half of the capacity,
 // and never its last slot.
 //
-// Trial: a repeatable request that opens a connection although one is free, to prove more capacity.
-//
 // With no connection open, the server could be replaced unnoticed, so both must then be proved again.
 #pragma once
 
@@ -28,24 +26,20 @@ inline constexpr std::size_t kKeepCapacityMin = 3;
 // A new connection that has no response after this time may be waiting for a worker.
 inline constexpr Duration kStallTimeWithinCapacity = milliseconds(250);
 inline constexpr Duration kStallTimeBeyondCapacity = milliseconds(25);
-inline constexpr int kTrialsPerPeriodMax = 8;
-inline constexpr Duration kTrialPeriod = minutes(5);
 
 // The timeout in the value of a Keep-Alive header (RFC 2068 section 19.7.1.1), or zero.
 [[nodiscard]] Duration parse_keep_alive_timeout(std::string_view value);
 
 class KeepAlivePolicy {
  public:
-  // Returns how long its first response may take before on_rejected(). Zero: there is no limit.
-  [[nodiscard]] Duration on_dial(bool trial);
+  // Returns how long its first response may take before it has stalled. Zero: there is no limit.
+  [[nodiscard]] Duration on_dial();
   void on_first_response(MonoTime now);
   // Ends each on_dial(). served: the connection has had a response.
   void on_gone(bool served);
   // Follows on_gone(), unless the pool itself chose to close the connection.
   void on_lost(MonoTime now);
-  // A new connection has stalled, or was closed without a response.
-  void on_rejected(bool trial, MonoTime now);
-  // After a failed dial, or an upgrade, which may occupy a worker without being counted.
+  // After a new connection has failed or stalled, or an upgrade, which may occupy a worker uncounted.
   void forget_capacity() { capacity_ = 0; }
 
   [[nodiscard]] bool has_room() const;
@@ -56,10 +50,6 @@ class KeepAlivePolicy {
   // How many kept connections must be closed.
   [[nodiscard]] std::size_t surplus() const;
   [[nodiscard]] std::size_t capacity() const { return capacity_; }
-
-  // kNever: no trial is needed.
-  [[nodiscard]] MonoTime next_trial() const;
-  [[nodiscard]] bool try_trial(MonoTime now);
 
   // The timeout in a connection's latest response; zero if it had none.
   void on_announced(Duration timeout);
@@ -78,9 +68,6 @@ class KeepAlivePolicy {
   std::size_t kept_ = 0;
   std::size_t capacity_ = 0;
   MonoTime confirmed_at_{};  // until then, the capacity may include a connection that is already closed
-  bool wants_capacity_ = false;
-  int trials_left_ = 0;
-  MonoTime period_ends_{};
 
   Duration survived_{};
   Duration announced_{};

@@ -124,12 +124,9 @@ struct HttpClientPool::Core final : KeepAliveObserver, std::enable_shared_from_t
   struct Kept;
   using Sessions = std::list<std::unique_ptr<Kept>>;
   struct Kept final : HttpClientObserver {
-    Kept(Core& owner, std::unique_ptr<ByteStream> stream, std::unique_ptr<KeepAliveLease> leased)
-        : pool(owner), lease(std::move(leased)), idle_since(owner.loop.now()) {
+    Kept(Core& owner, std::unique_ptr<ByteStream> stream) : pool(owner), idle_since(owner.loop.now()) {
       const bool http2 = pool.options.version == HttpPoolOptions::Version::Http2;
-      Http1ClientOptions http1 = pool.options.http1;
-      http1.is_spare = lease && lease->is_trial();
-      session = http2 ? ask_by_http2(std::move(stream), pool.options.http2, *this) : ask_by_http1(std::move(stream), http1, *this);
+      session = http2 ? ask_by_http2(std::move(stream), pool.options.http2, *this) : ask_by_http1(std::move(stream), pool.options.http1, *this);
     }
     void on_free() override { pool.freed(*this); }
     void on_response(const HttpHeaders& headers) override {
@@ -170,14 +167,12 @@ struct HttpClientPool::Core final : KeepAliveObserver, std::enable_shared_from_t
   [[nodiscard]] bool waits_for_settings() const;
   [[nodiscard]] bool is_last(const Kept& one) const;
   [[nodiscard]] Kept* find_open(Http2Load load) const;
-  [[nodiscard]] bool has_just_lost_connection() const;
   [[nodiscard]] Kept* reuse_expired(bool repeatable);
-  [[nodiscard]] bool try_trial(Kept& free);
   std::unique_ptr<HttpStream> ask(Kept& one, HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer);
   void forget_abandoned();
   void connect_more();
-  void connect_one(KeepAliveLease::Purpose purpose = KeepAliveLease::Purpose::Request);
+  void connect_one();
   void renew(Kept& one);
   void spread(Kept& one);
   [[nodiscard]] std::size_t sharing_streams() const;
@@ -197,7 +192,6 @@ struct HttpClientPool::Core final : KeepAliveObserver, std::enable_shared_from_t
   void drop_idle();
   void watch_idle(const Kept& one);
   void on_revoked() override { drop_idle(); }
-  void on_trial_stalled() override;
   static void give_up(Waiting& one, const Error& why);
 
   Loop& loop;
@@ -311,19 +305,10 @@ HttpClientPool::Core::Kept* HttpClientPool::Core::find_open(Http2Load load) cons
   return found == sessions.end() ? nullptr : found->get();
 }
 
-// The next request may then be a repetition, and there is no second one.
-bool HttpClientPool::Core::has_just_lost_connection() const {
-  return std::ranges::any_of(sessions, [](const auto& one) { return !one->session->free() && one->session->streams() == 0; });
-}
-
-bool HttpClientPool::Core::try_trial(Kept& free) {
-  return free.lease->wants_trial() && connecting.empty() && sessions.size() < options.connections_max && !has_just_lost_connection() &&
-         options.server->try_trial(loop.turn_began());
-}
-
 // The first connection, if the request may use it. REQUIRES that it is free, and that free_one() is null.
 HttpClientPool::Core::Kept* HttpClientPool::Core::reuse_expired(bool repeatable) {
-  if (has_just_lost_connection()) return nullptr;
+  // This may be the repetition of a request that has just lost its connection. There is no second one.
+  if (std::ranges::any_of(sessions, [](const auto& one) { return !one->session->free() && one->session->streams() == 0; })) return nullptr;
   Kept& one = *sessions.front();
   if (one.closing || one.is_witness() || !one.lease->try_reuse(repeatable)) return nullptr;
   one.outlasts = false;
@@ -381,14 +366,8 @@ void HttpClientPool::Core::renew(Kept& one) {
 std::unique_ptr<HttpStream> HttpClientPool::Core::request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) {
   const Sharing sharing = sharing_of(head, ends);
   Kept* free = waiting.empty() ? free_one(!head.upgrade.empty(), sharing) : nullptr;
-  if (keeps_idle && waiting.empty() && !sessions.empty() && sessions.front()->session->free()) {
-    if (free == nullptr) {
-      free = reuse_expired(ends && head.upgrade.empty() && is_idempotent(head.method));
-    } else if (is_safe_request(head, ends) && try_trial(*free)) {
-      connect_one(KeepAliveLease::Purpose::Trial);
-      free = nullptr;
-    }
-  }
+  if (free == nullptr && keeps_idle && waiting.empty() && !sessions.empty() && sessions.front()->session->free())
+    free = reuse_expired(ends && head.upgrade.empty() && is_idempotent(head.method));
   if (free != nullptr && sharing == Sharing::Any) return ask(*free, std::move(head), ends, observer);
   if (Kept* const parked = free == nullptr ? find_open(Http2Load::Parked) : nullptr) {
     parked->session->wake(Http2Wake::Request);
@@ -440,10 +419,10 @@ void HttpClientPool::Core::connect_more() {
   while (connecting.size() < wanted && connecting.size() + sessions.size() < options.connections_max) connect_one();
 }
 
-void HttpClientPool::Core::connect_one(KeepAliveLease::Purpose purpose) {
+void HttpClientPool::Core::connect_one() {
   const std::uint64_t id = next_id++;
   connecting.push_back({id, loop.now()});
-  if (options.server) connecting.back().lease = std::make_unique<KeepAliveLease>(*options.server, loop, weak_from_this(), purpose);
+  if (options.server) connecting.back().lease = std::make_unique<KeepAliveLease>(*options.server, loop, weak_from_this());
   connecting.back().handle = connect([this, id](Result<std::unique_ptr<ByteStream>> result) { connected(id, std::move(result)); });
 }
 
@@ -453,7 +432,7 @@ void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<By
   loop.defer([gone = std::move(found->handle)] {});  // it is calling
   const MonoTime began = found->began;
   std::unique_ptr<KeepAliveLease> lease = std::move(found->lease);
-  if (lease && !result.ok()) std::exchange(lease, nullptr)->on_dial_failed();
+  if (lease && !result.ok()) std::exchange(lease, nullptr)->forget_capacity();
   const auto later = connecting.erase(found);
   // A gap can also make dials fail. A direct client would wait on its open connection.
   if (!result.ok() && silent && std::ranges::any_of(sessions, [](const auto& one) { return one->session->load() == Http2Load::Silent; })) {
@@ -467,8 +446,9 @@ void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<By
     if (result.error().code == Code::Timeout) return dial_timed_out(result.error(), loop.now() - began);
     return fail_waiting(result.error());
   }
-  sessions.push_front(std::make_unique<Kept>(*this, std::move(*result), std::move(lease)));
+  sessions.push_front(std::make_unique<Kept>(*this, std::move(*result)));
   sessions.front()->place = sessions.begin();
+  sessions.front()->lease = std::move(lease);
   freed(*sessions.front());
   connect_more();  // for those that it could not take
 }
@@ -630,14 +610,6 @@ void HttpClientPool::Core::drop_idle() {
   });
   if (options.server) options.server->revoke_surplus();
   connect_more();  // an aged connection may have held the last slot
-}
-
-// Without the trial, its request would have used one of the other connections. They now make room for it.
-void HttpClientPool::Core::on_trial_stalled() {
-  serve_waiting();  // if the dial has not finished
-  for (const auto& one : sessions)
-    if (one->lease->has_served()) one->aged = one->closing = true;
-  drop_idle();
 }
 
 // ---- the pool's handle ----

@@ -235,8 +235,6 @@ struct Http1ClientOptions {
   bool reuse_after_early_response = false;
   // Servers such as uvicorn close the connection after some errors without announcing it, and the next request is lost.
   bool reuse_after_error = true;
-  // The pool has another connection. If the server rejects this one by a close, 429 or 503, the first request may be repeated.
-  bool is_spare = false;
 };
 
 inline constexpr std::string_view kHttp2Begins = "PRI ";  // no method of HTTP/1.1

@@ -201,13 +201,4 @@ def response(rng, case, needs, asked):
         add_header(rng, message, "Transfer-Encoding", "chunked")
     if not (is_old and message.streamed):
         add_connection_headers(rng, message, needs, is_old)
-    if rejects_connection(asked, message):
-        message.status = 502
     return message
-
-
-def rejects_connection(asked, message):
-    """The proxy may then repeat the request on another connection."""
-    tokens = message.tokens("connection")
-    closes = "close" in tokens or message.version == "1.0" and "keep-alive" not in tokens or message.streamed
-    return message.status in (429, 503) and closes and asked.method not in ("POST", "PATCH")

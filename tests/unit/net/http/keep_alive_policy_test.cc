@@ -8,7 +8,7 @@ constexpr MonoTime at(int millis) { return MonoTime(hours(1) + milliseconds(mill
 
 void open_served(KeepAlivePolicy& policy, int connections) {
   for (int n = 0; n < connections; ++n) {
-    (void)policy.on_dial(false);
+    (void)policy.on_dial();
     policy.on_first_response(at(0));
   }
 }
@@ -37,7 +37,7 @@ TEST_CASE("no connection is kept to a server that has served fewer than three to
 
 TEST_CASE("connections that a server has not answered prove no capacity") {
   KeepAlivePolicy policy = with_capacity(1, 1);
-  for (int n = 0; n < 5; ++n) EXPECT_EQ(policy.on_dial(false), Duration{});
+  for (int n = 0; n < 5; ++n) EXPECT_EQ(policy.on_dial(), Duration{});
   EXPECT_EQ(policy.capacity(), 1U);
 }
 
@@ -58,17 +58,16 @@ TEST_CASE("kept connections take at most half of the capacity, and never its las
   policy.on_unkept();
   open_served(policy, 1);
   EXPECT_EQ(policy.surplus(), 0U);
-  EXPECT_EQ(policy.on_dial(false), kStallTimeWithinCapacity);
+  EXPECT_EQ(policy.on_dial(), kStallTimeWithinCapacity);
   EXPECT_EQ(policy.surplus(), 1U);
-  EXPECT_EQ(policy.on_dial(false), kStallTimeBeyondCapacity);
+  EXPECT_EQ(policy.on_dial(), kStallTimeBeyondCapacity);
   EXPECT_EQ(policy.surplus(), 2U);
   EXPECT_FALSE(with_capacity(6, 6).try_keep());
 }
 
-TEST_CASE("a stall, a failed dial and an unexpected close end all kept connections") {
+TEST_CASE("a failed dial and an unexpected close end all kept connections") {
   KeepAlivePolicy policy = with_capacity(8, 2);
   EXPECT((policy.try_keep() && policy.try_keep()));
-  SUBCASE("stall") { policy.on_rejected(false, at(5000)); }
   SUBCASE("dial") { policy.forget_capacity(); }
   SUBCASE("close") { policy.on_idle_close(seconds(3), at(5000)); }
   EXPECT_EQ(policy.surplus(), 2U);
@@ -83,26 +82,6 @@ TEST_CASE("a close at the server's usual time leaves the capacity alone") {
   EXPECT_FALSE(policy.needs_witness());
 }
 
-TEST_CASE("trials start when a connection cannot be kept, are limited, and end with enough capacity") {
-  KeepAlivePolicy policy = with_capacity(1, 1);
-  EXPECT_FALSE(policy.try_trial(at(0)));
-  EXPECT_FALSE(policy.try_keep());
-  for (int n = 0; n < kTrialsPerPeriodMax; ++n) EXPECT(policy.try_trial(at(n)));
-  EXPECT_FALSE(policy.try_trial(at(0) + kTrialPeriod - seconds(1)));
-  EXPECT(policy.try_trial(at(0) + kTrialPeriod));
-  open_served(policy, 2);
-  EXPECT_EQ(policy.next_trial(), kNever);
-}
-
-TEST_CASE("a stalled trial is the last for ten minutes") {
-  KeepAlivePolicy policy = with_capacity(1, 1);
-  EXPECT_FALSE(policy.try_keep());
-  EXPECT(policy.try_trial(at(0)));
-  EXPECT_EQ(policy.on_dial(true), kStallTimeBeyondCapacity);
-  policy.on_rejected(true, at(25));
-  EXPECT_EQ(policy.next_trial(), at(25) + minutes(10));
-}
-
 TEST_CASE("a server inherits no capacity or timeout after a time without connections") {
   KeepAlivePolicy policy = with_capacity(8, 1);
   policy.on_survived(at(0), at(50'000));
@@ -110,7 +89,6 @@ TEST_CASE("a server inherits no capacity or timeout after a time without connect
   open_served(policy, 2);
   EXPECT_EQ(policy.safe_idle_time(), Duration{});
   EXPECT_FALSE(policy.try_keep());
-  EXPECT(policy.try_trial(at(0)));
 }
 
 TEST_CASE("the safe idle time is half of what is announced or was survived, within a limit") {

@@ -18,8 +18,8 @@ struct Site {
   explicit Site(std::size_t kept_max = 100)
       : server(std::make_shared<KeepAliveTable>(kept_max)->server_at(Endpoint())) {}
 
-  HttpClientPool& add_pool(Duration idle_time = Duration(1)) {
-    const HttpPoolOptions options{.idle_time_max = idle_time, .server = server, .keeps_idle = true};
+  HttpClientPool& add_pool() {
+    const HttpPoolOptions options{.idle_time_max = Duration(1), .server = server, .keeps_idle = true};
     return pools.emplace_back(loop, options, [this](HttpClientPool::OnConnected done) {
       Connection& added = connections.emplace_back();
       auto stream = std::make_unique<MemoryStream>(loop, added.output);
@@ -101,6 +101,12 @@ TEST_CASE("a kept connection closes when it may be in the way or is not needed")
     settle(site.loop);
     EXPECT_FALSE(site.server->has_room());
   }
+  SUBCASE("a full server closes another pool's new connection") {
+    site.send(site.add_pool(), "GET");
+    site.connections.at(4).stream->feed_end();
+    settle(site.loop);
+    EXPECT(site.connections[3].gone);
+  }
   SUBCASE("the pool retires") { pool.retire(); }
   SUBCASE("the instance is removed") { pool.stop_keeping(); }
   EXPECT(wait_for(site.loop, [&] { return site.connections[3].gone; }));
@@ -122,46 +128,6 @@ TEST_CASE("a kept connection gives up the server's last slot when another one is
   }
   settle(site.loop);
   EXPECT(site.connections[3].gone);
-}
-
-TEST_CASE("a trial costs no request at a server that allows only one connection") {
-  Site site;
-  HttpClientPool& quiet = site.add_pool();
-  site.send(quiet, "GET");
-  site.respond(0);
-  REQUIRE(wait_for(site.loop, [&] { return site.connections[0].gone; }));
-
-  HttpClientPool& pool = site.add_pool(hours(1));
-  site.send(pool, "GET");
-  site.respond(1);
-  // A trial needs a fast response, and this takes no time on the loop's clock.
-  const auto start = [&](const char* method) -> HttpRecord& {
-    HttpRecord& record = site.requests.emplace_back();
-    record.stream = pool.request(http_request(method, "/"), true, record);
-    return record;
-  };
-  for (int n = 0; n < 2; ++n) {
-    start("POST");
-    site.respond(1);
-  }
-  EXPECT_EQ(site.connections.size(), 2U);
-  const HttpRecord& trial = start("GET");
-  REQUIRE(site.connections.size() == 3);
-  REQUIRE(wait_for(site.loop, [&] { return !site.connections[2].output.empty(); }));
-
-  SUBCASE("it leaves the second one waiting") {
-    REQUIRE(wait_for(site.loop, [&] { return site.connections[1].gone; }));
-    site.respond(2);
-    EXPECT(trial.ended);
-  }
-  SUBCASE("it rejects the second one") {
-    SUBCASE("by a close") { site.connections[2].stream->feed_end(); }
-    SUBCASE("by a status") { site.connections[2].stream->feed("HTTP/1.0 503 Busy\r\n\r\n"); }
-    REQUIRE(trial.reset.has_value());
-    EXPECT(trial.reset->again == HttpReset::Again::Here);
-    settle(site.loop);
-  }
-  EXPECT_FALSE(site.server->try_trial(site.loop.now()));
 }
 
 }  // namespace mesh::net::pool_keep_alive_test
