@@ -73,6 +73,7 @@ struct AgentOptions {
   SidecarSettings sidecars{};
   ReservedPaths reserved_paths{};  // where API clients may not bind sockets
   std::function<std::shared_ptr<const proxy::ProxySnapshot>()> snapshot = [] { return nullptr; };  // the proxy's latest
+  std::function<void(const model::CheckDefinition&)> on_slow_check{};  // see CheckRunner
 };
 
 class Agent {

@@ -105,6 +105,9 @@ Status AgentPart::open(Options options, Connect connect, Rng rng) {
   options_.agent.script_socket = options_.config.script_socket;
   options_.agent.reserved_paths = own_paths(options_.config);
   options_.agent.snapshot = [this] { return services_ != nullptr ? services_->snapshot() : nullptr; };
+  options_.agent.on_slow_check = [this](const model::CheckDefinition& check) {
+    if (services_ != nullptr && services_->snapshot() != nullptr) services_->data_plane().proxy->release_workers(*services_->snapshot(), check.service_id);
+  };
   builtin_meta_ = options_.agent.node.meta;
   options_.agent.node.meta.insert(options_.config.meta.begin(), options_.config.meta.end());
   add_segment_meta(options_.agent.node.meta);

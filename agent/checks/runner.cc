@@ -81,7 +81,7 @@ class CheckRunner::Scheduled {
         definition_(check.definition),
         source_(check.source),
         status_(with_consul_minimum(check.definition, check.source), check.row.status, runner.loop_.now()),
-        timer_(runner.loop_, [this] { is_ttl() ? ttl_missed() : runner_.due(*this); }),
+        timer_(runner.loop_, [this] { is_ttl() ? ttl_missed() : run_ ? runner_.options_.on_slow(definition_) : runner_.due(*this); }),
         expiry_(runner.loop_, [this] { expired(); }) {
     start();
     if (is_ttl() && check.reported_at) timer_.start_after(definition_.ttl - std::clamp(wall_now() - *check.reported_at, Duration{}, definition_.ttl));
@@ -196,6 +196,7 @@ void CheckRunner::Scheduled::ttl_missed() {
 void CheckRunner::Scheduled::run() {
   started_ = runner_.loop_.now();
   run_ = runner_.start_run(definition_, source_, [this](const CheckResult& result) { finished(result); });
+  if (runner_.options_.on_slow) timer_.start_after(std::min(kSlowRunTime, run_time_of(definition_) / 2));
 }
 
 void CheckRunner::Scheduled::finished(const CheckResult& result) {

@@ -45,6 +45,7 @@ inline constexpr std::size_t kCheckRunsMax = 256;
 inline constexpr Duration kCheckRunTimeMax = minutes(5);
 inline constexpr Duration kEarlyRunSpacing = milliseconds(10);  // between the early runs of checks that start together
 inline constexpr Duration kRecheckTimeMax = seconds(20);  // less than a relayed request may take
+inline constexpr Duration kSlowRunTime = seconds(1);      // or half of the check's timeout, if that is less
 inline constexpr std::size_t kRechecksMax = 64;
 
 struct CheckCounts {
@@ -78,6 +79,8 @@ class CheckRunner {
     std::function<std::optional<net::IpAddress>(const model::CheckDefinition&)> namespace_of = nullptr;
     MayProbe may_probe = nullptr;
     SocketRules sockets{};
+    // A run is taking long, but can still pass. May be null.
+    std::function<void(const model::CheckDefinition&)> on_slow = nullptr;
   };
 
   CheckRunner(net::Loop& loop, Rng rng, Options options);

@@ -11,6 +11,7 @@
 #include "base/hash.h"
 #include "net/crypto/crypto.h"
 #include "net/host/own_address.h"
+#include "net/http/keep_alive.h"
 #include "net/socket/kept_sockets.h"
 
 namespace mesh::proxy {
@@ -122,6 +123,11 @@ void Proxy::forget_metric_handles() const {
 void Proxy::publish(ProxySnapshotPtr snapshot) {
   CHECK(snapshot != nullptr);
   for (const auto& worker : workers_) post(worker, [snapshot](Worker& each) { each.take(snapshot); });
+}
+
+void Proxy::release_workers(const ProxySnapshot& snapshot, std::string_view instance_id) const {
+  if (const LocalInstance* const instance = find_instance(snapshot, instance_id))
+    for (const auto& [port, address] : instance->dial) budgets_->keep_alive->forget_capacity(address);
 }
 
 // Runs every ConnectionTable::Scope but the last. The workers take each step together, because an application's next connection may reach any of them.

@@ -103,6 +103,8 @@ class Proxy {
 
   // From here on new connections see it; open ones are checked against it where policy, certificates or instances changed.
   void publish(ProxySnapshotPtr snapshot);
+  // Closes the idle connections that are kept to this instance, because someone may be waiting for its workers.
+  void release_workers(const ProxySnapshot& snapshot, std::string_view instance_id) const;
 
   // Of both directions. Any thread.
   [[nodiscard]] std::size_t open_connections() const;

@@ -21,6 +21,14 @@ std::shared_ptr<KeepAliveServer> KeepAliveTable::server_at(const Endpoint& addre
   });
 }
 
+void KeepAliveTable::forget_capacity(const Endpoint& address) {
+  const auto server = servers_.change([&](Servers& servers) {
+    const auto found = servers.find(address);
+    return found == servers.end() ? nullptr : found->second.lock();
+  });
+  if (server) server->forget_capacity();
+}
+
 // ---- the server ----
 
 template <class Fn>
@@ -29,6 +37,7 @@ void KeepAliveServer::change(Fn&& fn) {
     const bool had_capacity = state.policy.capacity() >= kKeepCapacityMin;
     fn(state);
     if (had_capacity && state.policy.capacity() < kKeepCapacityMin) state.lost_capacity = true;
+    idle_time_max_.store(state.policy.idle_time_max(), std::memory_order_relaxed);
     has_room_.store(state.policy.has_room(), std::memory_order_relaxed);
     has_surplus_.store(state.lost_capacity || state.policy.surplus() != 0, std::memory_order_relaxed);
   };
@@ -40,6 +49,11 @@ void KeepAliveServer::subscribe(const Loop& loop, std::weak_ptr<KeepAliveObserve
     std::erase_if(state.subscribers, [](const auto& subscriber) { return subscriber.second.expired(); });
     state.subscribers.emplace_back(loop.ref(), std::move(pool));
   });
+}
+
+void KeepAliveServer::forget_capacity() {
+  change([](State& state) { state.policy.forget_capacity(); });
+  revoke_surplus();
 }
 
 void KeepAliveServer::revoke_surplus() {
@@ -110,12 +124,7 @@ void KeepAliveLease::watch() {
 
 void KeepAliveLease::stalled() {
   if (phase_ == Phase::Idle) return stall_timer_.reset();  // another connection has taken its request
-  forget_capacity();
-}
-
-void KeepAliveLease::forget_capacity() {
-  server_.change([](auto& state) { state.policy.forget_capacity(); });
-  server_.revoke_surplus();
+  server_.forget_capacity();
 }
 
 void KeepAliveLease::on_request(const HttpRequest& head) {
@@ -134,6 +143,7 @@ void KeepAliveLease::on_response(const HttpHeaders& headers) {
   server_.change([this](auto& state) {
     served_ = true;
     state.policy.on_first_response(responded_at_);
+    state.policy.on_announced(announced_);
   });
   server_.revoke_surplus();
 }

@@ -32,6 +32,8 @@ class KeepAliveTable : public std::enable_shared_from_this<KeepAliveTable> {
   explicit KeepAliveTable(std::size_t kept_max) : kept_max_(kept_max) {}
 
   [[nodiscard]] std::shared_ptr<KeepAliveServer> server_at(const Endpoint& address);
+  // Calls KeepAliveServer::forget_capacity(), if the server is known.
+  void forget_capacity(const Endpoint& address);
 
  private:
   friend class KeepAliveServer;
@@ -51,6 +53,10 @@ class KeepAliveServer {
   void subscribe(const Loop& loop, std::weak_ptr<KeepAliveObserver> pool);
   // A hint that KeepAliveLease::keep() would succeed.
   [[nodiscard]] bool has_room() const { return has_room_.load(std::memory_order_relaxed); }
+  [[nodiscard]] Duration idle_time_max() const { return idle_time_max_.load(std::memory_order_relaxed); }
+  // Closes the kept connections, because a client may be waiting for a worker, or the server may be
+  // restarting.
+  void forget_capacity();
   // Revokes kept connections for which the policy has no room: the oldest first, and the witness last.
   void revoke_surplus();
 
@@ -76,6 +82,7 @@ class KeepAliveServer {
   // Copies of the policy's answers, for use without the lock.
   std::atomic<bool> has_room_ = false;
   std::atomic<bool> has_surplus_ = false;
+  std::atomic<Duration> idle_time_max_ = kKeptIdleTimeMax;
 };
 
 // A pool. It is called on its own loop, and may destroy the lease.
@@ -95,8 +102,6 @@ class KeepAliveLease {
   KeepAliveLease(const KeepAliveLease&) = delete;
   KeepAliveLease& operator=(const KeepAliveLease&) = delete;
 
-  // The dial has failed or stalled, so the server may be full or restarting.
-  void forget_capacity();
   void on_request(const HttpRequest& head);
   void on_response(const HttpHeaders& headers);
   void on_idle(MonoTime now);
@@ -110,6 +115,8 @@ class KeepAliveLease {
   [[nodiscard]] bool try_reuse(bool repeatable);
   // It stays unused, to show how long the server allows that. A server has at most one.
   [[nodiscard]] bool is_witness() const { return witness_; }
+
+  [[nodiscard]] bool has_served() const { return served_; }
 
  private:
   friend class KeepAliveServer;

@@ -13,6 +13,7 @@ namespace {
 
 constexpr Duration kCloseNoticeTime = seconds(1);  // until every thread has read a server's close
 constexpr Duration kKeptCheckIntervalMax = seconds(10);
+constexpr Duration kShortestTimeout = milliseconds(100);          // earlier closes are more likely a restart
 constexpr Duration kSurvivalMax = kKeptIdleTimeMax - seconds(1);  // checks fall on whole seconds
 
 }  // namespace
@@ -85,12 +86,19 @@ void KeepAlivePolicy::on_survived(MonoTime idle_since, MonoTime now) {
 }
 
 void KeepAlivePolicy::on_idle_close(Duration idle, MonoTime now) {
+  const bool is_first = timeout_ == Duration{} && idle >= survived_ * 2 / 3;
   // Many servers look for expired connections only once a second.
   regular_ = idle >= timeout_ * 2 / 3 && idle <= timeout_ * 3 / 2 && idle >= survived_ * 2 / 3;
   timeout_ = idle;
-  if (!regular_) capacity_ = 0;  // the server may be overloaded, or restarting with other settings
+  if (!regular_ && !is_first) capacity_ = 0;  // the server may be overloaded, or restarting
   if (idle < survived_ || !regular_) lowered_at_ = now;
   survived_ = regular_ ? std::min(survived_, idle) : Duration{};
+}
+
+Duration KeepAlivePolicy::idle_time_max() const {
+  if (open_ > served_ && open_ > capacity_) return kYieldTime;
+  const bool knows_timeout = (regular_ || timeout_ == announced_) && timeout_ >= kShortestTimeout;
+  return knows_timeout ? std::max(timeout_, survived_) / 2 : kKeptIdleTimeMax;
 }
 
 Duration KeepAlivePolicy::safe_idle_time() const { return std::min(survived_, kKeptIdleTimeMax) / 2; }

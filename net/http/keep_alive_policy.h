@@ -26,6 +26,8 @@ inline constexpr std::size_t kKeepCapacityMin = 3;
 // A new connection that has no response after this time may be waiting for a worker.
 inline constexpr Duration kStallTimeWithinCapacity = milliseconds(250);
 inline constexpr Duration kStallTimeBeyondCapacity = milliseconds(25);
+// An idle connection closes after this time if another one may be waiting for its worker.
+inline constexpr Duration kYieldTime = milliseconds(50);
 
 // The timeout in the value of a Keep-Alive header (RFC 2068 section 19.7.1.1), or zero.
 [[nodiscard]] Duration parse_keep_alive_timeout(std::string_view value);
@@ -55,6 +57,8 @@ class KeepAlivePolicy {
   void on_announced(Duration timeout);
   void on_survived(MonoTime idle_since, MonoTime now);
   void on_idle_close(Duration idle, MonoTime now);
+  // Replaces the pool's idle time, if that is longer, for a connection that becomes idle now.
+  [[nodiscard]] Duration idle_time_max() const;
   // For a request that cannot be repeated.
   [[nodiscard]] Duration safe_idle_time() const;
   // Whether a connection that stays unused could raise safe_idle_time().

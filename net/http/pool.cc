@@ -142,7 +142,7 @@ struct HttpClientPool::Core final : KeepAliveObserver, std::enable_shared_from_t
     }
     [[nodiscard]] bool awaits_limit() const { return cautious && !session->knows_upgrades(); }
     [[nodiscard]] bool is_witness() const { return lease && lease->is_witness(); }
-    [[nodiscard]] MonoTime expires_at() const { return idle_since + pool.options.idle_time_max; }
+    [[nodiscard]] MonoTime expires_at() const { return idle_since + idle_time; }
     [[nodiscard]] bool expired() const { return outlasts || pool.loop.turn_began() >= expires_at(); }
 
     Core& pool;
@@ -151,6 +151,7 @@ struct HttpClientPool::Core final : KeepAliveObserver, std::enable_shared_from_t
     Sessions::iterator place;
     std::weak_ptr<Sharing> mark;  // the strictest wish of its requests, which own it
     MonoTime idle_since;
+    Duration idle_time = pool.options.idle_time_max;
     bool closing = false;
     bool outlasts = false;  // its lease has kept it beyond expires_at()
     bool cautious = pool.options.await_stream_limit;
@@ -432,7 +433,10 @@ void HttpClientPool::Core::connected(std::uint64_t id, Result<std::unique_ptr<By
   loop.defer([gone = std::move(found->handle)] {});  // it is calling
   const MonoTime began = found->began;
   std::unique_ptr<KeepAliveLease> lease = std::move(found->lease);
-  if (lease && !result.ok()) std::exchange(lease, nullptr)->forget_capacity();
+  if (lease && !result.ok()) {
+    lease.reset();
+    options.server->forget_capacity();
+  }
   const auto later = connecting.erase(found);
   // A gap can also make dials fail. A direct client would wait on its open connection.
   if (!result.ok() && silent && std::ranges::any_of(sessions, [](const auto& one) { return one->session->load() == Http2Load::Silent; })) {
@@ -552,6 +556,7 @@ void HttpClientPool::Core::freed(Kept& one) {
   sessions.splice(sessions.begin(), sessions, one.place);
   if (options.version == HttpPoolOptions::Version::Http1) one.idle_since = loop.turn_began();
   if (one.lease) one.lease->on_idle(one.idle_since);
+  if (keeps_idle && one.lease->has_served()) one.idle_time = std::min(options.idle_time_max, options.server->idle_time_max());
   if (options.version == HttpPoolOptions::Version::Http1) watch_idle(one);
   serve_waiting();
   if (!waiting.empty()) connect_more();

@@ -350,4 +350,20 @@ TEST_CASE("a runner may go while its checks run and wait") {
   net::settle(loop);
 }
 
+TEST_CASE("a slow run is reported once, before its result") {
+  net::Loop loop("test");
+  const Silent silent(loop);
+  std::vector<std::string> events;
+  CheckRunner runner(loop, Rng(1),
+                     {.on_result = [&](const std::string&, CheckStatus, std::string_view) { events.emplace_back("result"); },
+                      .on_expired = [](const model::CheckDefinition&) {},
+                      .on_slow = [&](const model::CheckDefinition& check) { events.push_back(check.check_id); }});
+  LocalState::Checks checks;
+  checks.set("slow", {.definition = silent_check("slow", silent, milliseconds(40)), .row = {}, .source = Source::File});
+  runner.update(checks);
+  REQUIRE(net::wait_for(loop, [&] { return events.size() >= 2; }));
+  EXPECT_EQ(events[0], "slow");
+  EXPECT_EQ(events[1], "result");
+}
+
 }  // namespace mesh::agent::runner_test

@@ -69,7 +69,10 @@ TEST_CASE("a failed dial and an unexpected close end all kept connections") {
   KeepAlivePolicy policy = with_capacity(8, 2);
   EXPECT((policy.try_keep() && policy.try_keep()));
   SUBCASE("dial") { policy.forget_capacity(); }
-  SUBCASE("close") { policy.on_idle_close(seconds(3), at(5000)); }
+  SUBCASE("close") {
+    policy.on_survived(at(0), at(20'000));
+    policy.on_idle_close(seconds(3), at(25'000));
+  }
   EXPECT_EQ(policy.surplus(), 2U);
 }
 
@@ -80,6 +83,26 @@ TEST_CASE("a close at the server's usual time leaves the capacity alone") {
   policy.on_idle_close(milliseconds(6000), at(20'000));
   EXPECT_EQ(policy.capacity(), 8U);
   EXPECT_FALSE(policy.needs_witness());
+}
+
+TEST_CASE("the close that first reveals a timeout leaves the capacity alone") {
+  KeepAlivePolicy policy = with_capacity(8, 2);
+  policy.on_survived(at(0), at(4000));
+  policy.on_idle_close(seconds(5), at(5000));
+  EXPECT_EQ(policy.capacity(), 8U);
+  policy.on_idle_close(seconds(1), at(9000));
+  EXPECT_EQ(policy.capacity(), 0U);
+}
+
+TEST_CASE("a short timeout shortens the idle time of every connection") {
+  KeepAlivePolicy policy = with_capacity(1, 1);
+  SUBCASE("announced") { policy.on_announced(seconds(1)); }
+  SUBCASE("seen twice") {
+    policy.on_idle_close(seconds(1), at(1000));
+    EXPECT_EQ(policy.idle_time_max(), kKeptIdleTimeMax);
+    policy.on_idle_close(seconds(1), at(3000));
+  }
+  EXPECT_EQ(policy.idle_time_max(), milliseconds(500));
 }
 
 TEST_CASE("a server inherits no capacity or timeout after a time without connections") {

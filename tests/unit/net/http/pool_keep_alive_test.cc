@@ -18,8 +18,8 @@ struct Site {
   explicit Site(std::size_t kept_max = 100)
       : server(std::make_shared<KeepAliveTable>(kept_max)->server_at(Endpoint())) {}
 
-  HttpClientPool& add_pool() {
-    const HttpPoolOptions options{.idle_time_max = Duration(1), .server = server, .keeps_idle = true};
+  HttpClientPool& add_pool(Duration idle_time = Duration(1)) {
+    const HttpPoolOptions options{.idle_time_max = idle_time, .server = server, .keeps_idle = true};
     return pools.emplace_back(loop, options, [this](HttpClientPool::OnConnected done) {
       Connection& added = connections.emplace_back();
       auto stream = std::make_unique<MemoryStream>(loop, added.output);
@@ -107,6 +107,7 @@ TEST_CASE("a kept connection closes when it may be in the way or is not needed")
     settle(site.loop);
     EXPECT(site.connections[3].gone);
   }
+  SUBCASE("a health check is slow") { site.server->forget_capacity(); }
   SUBCASE("the pool retires") { pool.retire(); }
   SUBCASE("the instance is removed") { pool.stop_keeping(); }
   EXPECT(wait_for(site.loop, [&] { return site.connections[3].gone; }));
@@ -128,6 +129,18 @@ TEST_CASE("a kept connection gives up the server's last slot when another one is
   }
   settle(site.loop);
   EXPECT(site.connections[3].gone);
+}
+
+TEST_CASE("an idle connection yields to one that may be waiting for its worker") {
+  Site site;
+  HttpClientPool& pool = site.add_pool(hours(1));
+  site.send(pool, "POST");
+  site.send(pool, "POST");
+  site.respond(0);
+  REQUIRE(wait_for(site.loop, [&] { return site.connections[0].gone; }));
+  site.respond(1);
+  EXPECT(site.server->idle_time_max() > seconds(1));
+  EXPECT_EQ(pool.connections(), 1U);
 }
 
 }  // namespace mesh::net::pool_keep_alive_test
