@@ -264,7 +264,11 @@ def stop_and_start(world, host):
 
 @action("rotations", 2, site=Draw.site)
 def rotate_ca(world, site):
-    return world.sites[site].server().command("ca", "rotate")[0]
+    site = world.sites[site]
+    server = site.server()
+    site.rotated_ca = True
+    site.discard_copies_if_root_expires()
+    return server.command("ca", "rotate")[0]
 
 
 @action("rotations", site=Draw.site)

@@ -77,6 +77,9 @@ def wrong_clock(world, host, offset):
     step(offset)
     node.troubles["clock"] = lambda: step(0)
     world.had_wrong_clock = True
+    if node.verb == "server" and offset > 7 * DAY:
+        node.site.outlived_leaves = True
+        node.site.discard_copies_if_root_expires()
 
 
 @action("trouble/disk", 3, host=Draw.host)

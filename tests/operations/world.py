@@ -250,6 +250,7 @@ class Site:
         self.saved = {}  # "snapshot" or "backup": the ledger at that time
         self.primary = None  # of the store
         self.was_reverted = False  # its only server
+        self.rotated_ca = self.outlived_leaves = False  # the latter by a server's wrong clock
         self.free_addresses = itertools.cycle(f"10.77.0.{number}" for number in range(50, 250))
 
     @property
@@ -304,6 +305,11 @@ class Site:
         self.saved.pop("backup", None)
         for node in nodes:
             node.image = None
+
+    def discard_copies_if_root_expires(self):
+        """As documented, hosts would have to join again after restoring a root that they have retired."""
+        if self.rotated_ca and self.outlived_leaves:
+            self.discard_copies(self.nodes)
 
     def promote(self, node):
         self.primary = node
