@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import http.client
 import itertools
+import json
 import os
 import shutil
 import signal
@@ -223,6 +224,17 @@ class SingleThread(KeepAlive):
     package, timeout, closes_idle, keeps = "python3", 1, False, False
     threads = 1
 
+    def steps(self):
+        return [*super().steps(), self.beyond_the_workers]
+
+    def beyond_the_workers(self):
+        requests, started = 4 * self.threads, time.monotonic()
+        with concurrent.futures.ThreadPoolExecutor(requests) as threads:
+            list(threads.map(lambda _: self.call_once(self.address, "GET", "slow"), range(requests)))
+        took = time.monotonic() - started
+        expect(took < 3, f"the burst took {took:.1f} s, as if each idle connection held a worker for 1 s")
+        return f"{requests} requests of 0.1 s took {took:.2f} s"
+
     def serve(self):
         return [find("python3"), "orders.py", str(self.port), str(self.threads)]
 
@@ -231,13 +243,38 @@ class ThreadPool(SingleThread):
     keeps, threads = True, BURST
 
     def steps(self):
-        return [*super().steps(), self.removal]
+        return [*super().steps(), self.health_check, self.removal]
 
     def agent_connections(self):
         sockets = ["ss", "--no-header", "--tcp", "--numeric", "state", "established", f"dport = :{self.port}"]
         return len(self.callee.host.run(sockets, SECONDS_MAX)[1].splitlines())
 
+    def agent(self, path, *options):
+        socket = self.callee.socket.removeprefix("unix:")
+        return self.callee.curl(f"http://agent/v1/agent/{path}", "--unix-socket", socket, *options)[1]
+
+    def health_check(self):
+        check = {"Name": "page", "ServiceID": self.name, "Status": "passing", "Interval": "1s",
+                 "Timeout": "4s", "HTTP": f"http://127.0.0.1:{self.port}/"}
+        self.burst()
+        self.post()
+        self.agent("check/register", "-XPUT", "--data", json.dumps(check))
+        time.sleep(2.5)
+        expect(self.agent_connections() > 0, "no connection is kept")
+        with contextlib.ExitStack() as direct:
+            for _ in range(self.threads - 1):
+                connection = direct.enter_context(contextlib.closing(self.connect(self.callee.host.address)))
+                connection.sock.settimeout(scaled(5))  # a kept connection could last for a minute
+                self.call(connection, "GET")
+            for _ in range(7):
+                time.sleep(1)
+                same(json.loads(self.agent("checks"))["page"]["Status"], "passing")
+        self.agent("check/deregister/page", "-XPUT")
+        return "the check passes while direct clients occupy all other workers"
+
     def removal(self):
+        self.burst()
+        self.post()
         time.sleep(2.5)
         expect(0 < self.agent_connections() <= BURST // 2, f"{self.agent_connections()} connections are kept")
         started = time.monotonic()
