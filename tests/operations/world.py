@@ -91,7 +91,7 @@ class Node(MeshHost):
         return found
 
     def send_signal(self, number):
-        for pid in self.pids():
+        for pid in self.pids() | self.known_pids:  # a process has no command line during exec
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)
 
