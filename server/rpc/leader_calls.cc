@@ -27,6 +27,13 @@ model::ForwardKind kind_of(net::RpcPeer::Kind kind) {
   return model::ForwardKind::Joining;
 }
 
+// RaftHost cancels its work when this server stops. The caller can use any other server.
+template <class T>
+Result<T> unavailable_if_cancelled(Result<T> result) {
+  if (result.ok() || result.error().code != Code::Cancelled) return result;
+  return error(Code::Unavailable, "{}", result.error().message);
+}
+
 }  // namespace
 
 struct LeaderCalls::Call {
@@ -186,9 +193,7 @@ void LeaderCalls::pass_on(const CallPtr& call, raft::ServerId leader, net::RpcCh
 
 void LeaderCalls::tried(const CallPtr& call, Result<Bytes> result) {
   if (call->state == Call::State::Over) return;
-  if (!result.ok() && result.error().code == Code::Cancelled) {  // of our own end; to the caller any other server will do
-    result = error(Code::Unavailable, "{}", result.error().message);
-  }
+  result = unavailable_if_cancelled(std::move(result));
   if (call->forward) parts_.loop.defer([done = std::shared_ptr(std::move(call->forward))] {});
   call->on_cancelled = {};
   const bool again = !result.ok() && result.error().code == Code::Unavailable && call->method.may_repeat(call->request.body);
@@ -236,7 +241,7 @@ void LeaderCalls::try_read(const ReadPtr& read) {
       return;
     }
     reads_.erase(read->place);
-    read->on_index(std::move(index));
+    read->on_index(unavailable_if_cancelled(std::move(index)));
   });
 }
 

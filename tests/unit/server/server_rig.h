@@ -80,12 +80,16 @@ class ServerRig {
     }));
   }
   ~ServerRig() {
-    bool stopped = false;
-    server->stop([&] { stopped = true; });
-    EXPECT(wait([&] { return stopped; }));
+    stop();
     channel.reset();
     listener.reset();
     server.reset();
+  }
+
+  void stop() {
+    if (stopped) return;
+    server->stop([this] { stopped = true; });
+    EXPECT(wait([this] { return stopped; }));
   }
 
   bool wait(UniqueFunction<bool()> done) { return loop.run_until(std::move(done), kPatience); }
@@ -125,6 +129,7 @@ class ServerRig {
   std::unique_ptr<Server> server;
   std::unique_ptr<net::LocalRpcListener> listener;
   std::unique_ptr<net::RpcChannel> channel;
+  bool stopped = false;
 };
 
 inline CreatedCluster make_cluster(const std::string& data_dir, bool default_allow = true,

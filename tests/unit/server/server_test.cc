@@ -174,6 +174,15 @@ TEST_CASE("a barrier answers an index that covers every change acknowledged befo
   }
 }
 
+TEST_CASE("a stopping server sends readers to another server") {
+  const TempDir dir = TempDir::make().value();
+  ServerRig rig(new_cluster(dir));
+  rig.stop();
+  EXPECT_EQ(rig.kv("k").error().code, Code::Unavailable);
+  EXPECT_EQ(rig.call<model::BarrierResponse>(model::kBarrierPath, model::BarrierRequest()).error().code, Code::Unavailable);
+  EXPECT_EQ(rig.call<model::HistoryResponse>(model::kHistoryPath, model::HistoryRequest()).error().code, Code::Unavailable);
+}
+
 TEST_CASE("bad commands are refused with the field and the reason") {
   const TempDir dir = TempDir::make().value();
   ServerRig rig(new_cluster(dir));
