@@ -173,6 +173,7 @@ class Catalog {
   // As Consul has them: its instances that are Connect.Native, and the connect-proxies before it. Linear in all instances.
   [[nodiscard]] std::vector<InstanceView> connect_instances_of(std::string_view service) const;
   [[nodiscard]] const ServiceInstance* instance(std::string_view node_id, std::string_view service_id) const;
+  [[nodiscard]] const RowTable<ServiceInstance>& instance_rows() const { return instances_; }  // by key_on_node()
   [[nodiscard]] std::size_t instance_count() const { return instances_.size(); }
   [[nodiscard]] std::size_t instance_count(std::string_view service) const;
 
@@ -204,6 +205,7 @@ class Catalog {
   // Those with exactly this destination whose source has the prefix, in order of source.
   [[nodiscard]] std::vector<const Intention*> intentions_to(std::string_view destination, std::string_view source_prefix = {}) const;
   [[nodiscard]] std::vector<const Intention*> intentions() const;  // in order of id
+  [[nodiscard]] const RowTable<Intention>& intention_rows() const { return intentions_; }  // by ID
   [[nodiscard]] std::vector<const Grant*> grants() const;  // in order of id, those that are over too
   [[nodiscard]] const ConfigEntry* config_entry(ConfigKind kind, std::string_view name) const;
   [[nodiscard]] std::shared_ptr<const ConfigEntry> share_config_entry(ConfigKind kind, std::string_view name) const;

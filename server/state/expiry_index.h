@@ -3,6 +3,8 @@
 #pragma once
 
 #include <algorithm>
+#include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <tuple>
 #include <vector>
@@ -23,16 +25,18 @@ class ExpiryIndex {
     if (after) rows_.set(Key(row.table_id, *after, row.key), true);
   }
 
-  // The sorted keys of the table's rows whose time is not after `time`.
-  [[nodiscard]] std::vector<Bytes> keys_until(model::TableId table, WallTime time) const {
-    std::vector<Bytes> keys;
+  // The sorted keys of the table's rows whose time is not after `time`, or the first count_max of them.
+  [[nodiscard]] std::vector<Bytes> keys_until(model::TableId table, WallTime time, std::size_t count_max = SIZE_MAX) const {
+    std::vector<ByteView> keys;
     for (auto it = rows_.lower_bound(Key(table, WallTime::min(), Bytes())); it != rows_.end(); ++it) {
       const auto& [row_table, row_time, key] = it->first;
       if (row_table != table || row_time > time) break;
-      keys.push_back(key);
+      keys.emplace_back(key);
     }
-    std::ranges::sort(keys);
-    return keys;
+    const auto end = keys.begin() + static_cast<std::ptrdiff_t>(std::min(keys.size(), count_max));
+    std::partial_sort(keys.begin(), end, keys.end());
+    std::vector<Bytes> first(keys.begin(), end);
+    return first;
   }
 
  private:

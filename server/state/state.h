@@ -23,7 +23,9 @@
 #include "server/state/expiry_index.h"
 #include "server/state/history_table.h"
 #include "server/state/kv_table.h"
+#include "server/state/port_claims.h"
 #include "server/state/request_table.h"
+#include "server/state/row_lookups.h"
 #include "server/state/session_table.h"
 
 namespace mesh::server {
@@ -130,10 +132,14 @@ class State {
   [[nodiscard]] const model::RowTable<RestoreChunk>& restore_chunks() const { return restore_; }
   [[nodiscard]] const model::RowTable<StagedImport>& staged_imports() const { return staged_imports_; }
 
-  // Mesh names by released_at, ACL and join tokens by expires_at, removals by until, revocations by not_after.
+  [[nodiscard]] const PortClaims& port_claims() const { return port_claims_; }
+  [[nodiscard]] const RowLookups& lookups() const { return lookups_; }
+  // Mesh names by released_at, ACL and join tokens by expires_at, removals by until, revocations by not_after,
+  // ephemeral members by revoked_at.
   [[nodiscard]] const ExpiryIndex& expiries() const { return expiries_; }
   // The lowest level that a member of kind Agent has reported. Revoked members do not count.
   [[nodiscard]] std::optional<std::uint32_t> lowest_agent_level() const;
+  [[nodiscard]] const PersistentMap<std::uint32_t, int>& agents_by_level() const { return agents_by_level_; }
   // A cache, which is not replicated and affects no result.
   [[nodiscard]] const model::ChainChecker& chain_checker() const { return chain_checker_; }
   [[nodiscard]] model::ChainChecker& chain_checker() { return chain_checker_; }
@@ -147,6 +153,9 @@ class State {
  private:
   template <class T>
   Status change_in(model::RowTable<T>& table, const model::RowChange& row);
+  template <class T>
+  Status change_indexed(const model::RowTable<T>& table, const model::RowChange& row, std::uint64_t index);
+  Status change_with_indexes(const model::RowChange& row, std::uint64_t index);
   Status change_table(const model::RowChange& row, std::uint64_t index);
   void count_agent(const model::Member* member, int step);
   Status change_catalog(const model::RowChange& row, std::uint64_t index);
@@ -175,6 +184,8 @@ class State {
   model::RowTable<model::QuotaRow> quotas_;
   model::RowTable<model::ProblemSilence> silences_;
   ExpiryIndex expiries_;
+  PortClaims port_claims_;
+  RowLookups lookups_;
   PersistentMap<std::uint32_t, int> agents_by_level_;
   model::ChainChecker chain_checker_;
   std::uint64_t own_hash_ = 0;  // of the tables declared here
