@@ -14,6 +14,8 @@ inline constexpr Duration kTrafficStep = seconds(10);
 inline constexpr Duration kTrafficFinePeriod = minutes(5);  // longer periods use steps of a minute
 inline constexpr Duration kTrafficPeriodMax = hours(24);
 inline constexpr Duration kTrafficReportWindow = seconds(2);  // reports are due this soon after a step ends
+// A large fleet's reports are spread over several seconds, which extends that window.
+inline constexpr Duration kTrafficHoldMax = seconds(7);
 inline constexpr std::size_t kTrafficPairsMax = 8192;
 inline constexpr std::size_t kTrafficReportPairsMax = 4096;
 inline constexpr std::size_t kTrafficGroupsMax = 4096;  // twice as many if they have errors
@@ -29,11 +31,12 @@ struct PairCounts {
 };
 
 // The traffic of the whole mesh in one step of kTrafficStep. A step that no leader recorded does not exist.
-#define MESH_TRAFFIC_STEP_FIELDS(F)                                             \
-  F(1, WallTime, start, "Start", "")                                            \
-  F(2, ListOf<PairCounts>, pairs, "Pairs", "each pair once, with every column") \
-  F(3, bool, truncated, "Truncated", "pairs were dropped")                      \
-  F(4, std::uint64_t, recorded, "Recorded", "bit N: includes the Nth step from Start; a rollup has several")
+#define MESH_TRAFFIC_STEP_FIELDS(F)                                                                          \
+  F(1, WallTime, start, "Start", "")                                                                         \
+  F(2, ListOf<PairCounts>, pairs, "Pairs", "each pair once, with every column")                              \
+  F(3, bool, truncated, "Truncated", "pairs were dropped")                                                   \
+  F(4, std::uint64_t, recorded, "Recorded", "bit N: includes the Nth step from Start; a rollup has several") \
+  F(5, std::uint32_t, missing_reports, "MissingReports", "that were shed or late")
 struct TrafficStep {
   MESH_MESSAGE(TrafficStep, MESH_TRAFFIC_STEP_FIELDS)
 };
@@ -43,13 +46,15 @@ using TrafficStepPtr = std::shared_ptr<const TrafficStep>;
   F(1, ListOf<PairCounts>, pairs, "Pairs", "growth since the previous report")                       \
   F(2, std::uint64_t, sender, "Sender", "random for each process")                                   \
   F(3, std::uint64_t, sequence, "Sequence", "from 1; zero from released agents, which never repeat") \
-  F(4, Duration, age, "Age", "since the counts were collected")
+  F(4, Duration, age, "Age", "since the counts were collected")                                      \
+  F(5, bool, continues, "Continues", "the next step has a report too, even without traffic")
 struct TrafficReport {
   MESH_MESSAGE(TrafficReport, MESH_TRAFFIC_REPORT_FIELDS)
 };
 
-#define MESH_TRAFFIC_REPORT_RESPONSE_FIELDS(F) \
-  F(1, Duration, next, "Next", "time until the next report is due")
+#define MESH_TRAFFIC_REPORT_RESPONSE_FIELDS(F)                      \
+  F(1, Duration, next, "Next", "time until the next report is due") \
+  F(2, Duration, hold, "Hold", "collect the counts this long before they are due")
 struct TrafficReportResponse {
   MESH_MESSAGE(TrafficReportResponse, MESH_TRAFFIC_REPORT_RESPONSE_FIELDS)
 };
@@ -86,19 +91,20 @@ struct TrafficGap {
   MESH_MESSAGE(TrafficGap, MESH_TRAFFIC_GAP_FIELDS)
 };
 
-#define MESH_TRAFFIC_HISTORY_FIELDS(F)                                      \
-  F(1, WallTime, from, "From", "")                                          \
-  F(2, WallTime, to, "To", "")                                              \
-  F(3, std::uint32_t, step_seconds, "StepSeconds", "")                      \
-  F(4, bool, filtered, "Filtered", "ACLs hid pairs or names")               \
-  F(5, bool, truncated, "Truncated", "pairs or groups are missing")         \
-  F(6, TrafficRates, total, "Total", "")                                    \
-  F(7, ListOf<TrafficRates>, pairs, "Pairs", "busiest first")               \
-  F(8, ListOf<TrafficRates>, services, "Services", "by destination")        \
-  F(9, ListOf<TrafficRates>, series, "Series", "by step")                   \
-  F(10, ListOf<TrafficGroup>, groups, "Groups", "most errors first")        \
-  F(11, ListOf<TrafficGap>, gaps, "Gaps", "periods that were not recorded") \
-  F(12, bool, extended, "Extended", "false from released servers, which lack Calls and Groups", kHidden)
+#define MESH_TRAFFIC_HISTORY_FIELDS(F)                                                                   \
+  F(1, WallTime, from, "From", "")                                                                       \
+  F(2, WallTime, to, "To", "")                                                                           \
+  F(3, std::uint32_t, step_seconds, "StepSeconds", "")                                                   \
+  F(4, bool, filtered, "Filtered", "ACLs hid pairs or names")                                            \
+  F(5, bool, truncated, "Truncated", "pairs or groups are missing")                                      \
+  F(6, TrafficRates, total, "Total", "")                                                                 \
+  F(7, ListOf<TrafficRates>, pairs, "Pairs", "busiest first")                                            \
+  F(8, ListOf<TrafficRates>, services, "Services", "by destination")                                     \
+  F(9, ListOf<TrafficRates>, series, "Series", "by step")                                                \
+  F(10, ListOf<TrafficGroup>, groups, "Groups", "most errors first")                                     \
+  F(11, ListOf<TrafficGap>, gaps, "Gaps", "periods that were not recorded")                              \
+  F(12, bool, extended, "Extended", "false from released servers, which lack Calls and Groups", kHidden) \
+  F(13, std::uint64_t, missing_reports, "MissingReports", "hosts' reports that were shed or late", kOmitEmpty)
 struct TrafficHistory {
   MESH_MESSAGE(TrafficHistory, MESH_TRAFFIC_HISTORY_FIELDS)
 };
@@ -152,6 +158,7 @@ class TrafficAggregator {
   TrafficWindow window_;
   WallTime covered_;  // the end of the last recorded step
   bool truncated_ = false;
+  std::uint64_t missing_reports_ = 0;
   Rows rows_;
   std::map<WallTime, Point> points_;
   std::map<std::string, Group> groups_;

@@ -15,7 +15,8 @@ Status check_topics(std::span<const model::Topic> topics) {
   return {};
 }
 
-TopicRouter::TopicRouter(const model::Catalog& catalog) : catalog_(catalog) {
+TopicRouter::TopicRouter(const model::Catalog& catalog, std::size_t journal_bytes_max)
+    : catalog_(catalog), journal_(journal_bytes_max) {
   catalog_.each_key(model::kTableNodes, [this](const Bytes& id) { derive(id); });
 }
 

@@ -14,7 +14,9 @@ class TopicRouter {
   using StreamId = std::uint64_t;
   using Deliveries = std::vector<std::pair<StreamId, net::SharedBytes>>;
 
-  explicit TopicRouter(const model::Catalog& catalog);
+  static constexpr std::size_t kJournalBytesMax = std::size_t{8} << 20;
+
+  explicit TopicRouter(const model::Catalog& catalog, std::size_t journal_bytes_max = kJournalBytesMax);
 
   // Extends the address index by about `rows_max` nodes and instances. Returns true once it is complete,
   // which it must be before a stream subscribes to it.
@@ -37,6 +39,8 @@ class TopicRouter {
 
   void plan_tables(const std::vector<model::TableHash>& known, bool is_partial, const model::TopicSet& topics,
                    WatchSnapshot::Plan& plan) const;
+  [[nodiscard]] bool plan_resumption(const model::WatchRequest& request, WatchSnapshot::Plan& plan) const;
+  void record_tables(std::span<const model::RowChange> rows, const model::Catalog& before);
   void unsubscribe(StreamId stream, const model::Topic& topic);
   void derive(std::string_view node_id);
   [[nodiscard]] Deliveries combine(const model::WatchMessage& common, const Shares& shares) const;
@@ -47,6 +51,7 @@ class TopicRouter {
   std::optional<Bytes> next_to_index_{std::in_place};  // a node ID; none once the index is complete
   std::map<StreamId, model::TopicSet> topics_;
   std::map<model::Topic, std::set<StreamId>> streams_;
+  TopicJournal journal_;
 };
 
 }  // namespace mesh::server

@@ -5,6 +5,7 @@
 
 #include "model/catalog/catalog.h"
 #include "model/rpc/protocol.h"
+#include "server/rpc/topic_journal.h"
 
 namespace mesh::server {
 
@@ -19,15 +20,18 @@ class WatchSnapshot {
     std::vector<model::TableHash> kept{};  // tables that the agent already has
     std::vector<model::TableHash> hashes{};
     std::vector<model::TopicHash> topic_hashes{};
+    MissedRows missed{};                   // sent first, as a delta
+    std::vector<model::TopicHash> held{};  // the agent's topics after that delta
   };
   [[nodiscard]] static Plan complete(const model::Catalog& catalog);
 
   WatchSnapshot(Plan plan, std::uint64_t index) : plan_(std::move(plan)), index_(index) {}
 
-  // SnapshotBegin, then pieces of about `bytes_max`, then SnapshotEnd.
+  // A delta of the missed rows, if any. Then SnapshotBegin, pieces of about `bytes_max` and SnapshotEnd.
   [[nodiscard]] model::WatchMessage next(std::size_t bytes_max);
 
  private:
+  [[nodiscard]] model::WatchMessage missed_delta();
   void add_table_rows(std::size_t bytes_max, std::vector<model::RowChange>& out);
   void add_topic_rows(std::size_t bytes_max, std::vector<model::RowChange>& out);
 
