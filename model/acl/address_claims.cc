@@ -89,15 +89,25 @@ class AddressCheck {
     return stored != nullptr && !wanted.empty() ? check(*stored, wanted, true) : Status();
   }
 
-  Status check_other_nodes() const {
+  Status check_other_nodes(const NodesAtAddress& nodes_at = {}) const {
     if (hosts_.empty()) return {};
-    for (const auto& [id, row] : catalog_.node_rows().rows())
-      if (has_live_agent(catalog_, *row.value))
-        MESH_TRY_STATUS(check(*row.value, elsewhere_, hosts_.contains(row.value->address)));
+    for (const Node* node : nodes_at ? nodes_at_hosts(nodes_at) : rows_of(catalog_.node_rows()))
+      if (has_live_agent(catalog_, *node))
+        MESH_TRY_STATUS(check(*node, elsewhere_, hosts_.contains(node->address)));
     return {};
   }
 
  private:
+  std::vector<const Node*> nodes_at_hosts(const NodesAtAddress& nodes_at) const {
+    std::set<std::string_view> ids;
+    for (const std::string& host : hosts_)
+      for (const std::string_view id : nodes_at(host)) ids.insert(id);
+    std::vector<const Node*> nodes;
+    for (const std::string_view id : ids)
+      if (const Node* node = catalog_.node(id)) nodes.push_back(node);
+    return nodes;
+  }
+
   Status check(const Node& node, const AddressClaims& wanted, bool all_rows) const {
     for (const ServiceInstance* row : catalog_.instances_on(node.id)) {
       if (!all_rows && !hosts_.contains(row->address)) continue;
@@ -243,7 +253,8 @@ TopicSet missing_address_topics(const Catalog& catalog, const Node& node, const 
   return loaded ? TopicSet() : topics;
 }
 
-Status check_address_claims(const Rights& writer, const Catalog& catalog, const Command& command) {
+Status check_address_claims(const Rights& writer, const Catalog& catalog, const Command& command,
+                            const NodesAtAddress& nodes_at) {
   if ((!command.registration() && !command.txn()) || writes_all_services(writer)) return {};
   std::map<std::string, ChangedNode> changed;
   if (command.registration()) add_new_addresses(catalog, *command.registration(), changed);
@@ -253,7 +264,7 @@ Status check_address_claims(const Rights& writer, const Catalog& catalog, const 
         add_new_addresses(catalog, *write->registration(), changed);
   AddressCheck check(writer, catalog);
   for (const auto& [name, next] : changed) MESH_TRY_STATUS(check.add(next.node, next.claims));
-  return check.check_other_nodes();
+  return check.check_other_nodes(nodes_at);
 }
 
 }  // namespace mesh::model

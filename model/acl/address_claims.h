@@ -1,8 +1,12 @@
 // Ownership of addresses in the catalog (docs/reference/ownership.md). Pure; any thread.
 #pragma once
 
+#include <functional>
 #include <set>
+#include <string>
+#include <string_view>
 #include <utility>
+#include <vector>
 
 #include "model/acl/rights.h"
 #include "model/rpc/command.h"
@@ -34,8 +38,10 @@ void disclaim_external_address(const Node& node, ServiceInstance& row);
 // The next topics that a partial catalog must load for check_addresses().
 [[nodiscard]] TopicSet missing_address_topics(const Catalog& catalog, const Node& node,
                                               const AddressClaims& claims);
+// The IDs of the nodes that have the address, or an instance with it. Without this, all nodes are searched.
+using NodesAtAddress = std::function<std::vector<std::string_view>(const std::string& address)>;
 // Checks the addresses that a registration or transaction adds. REQUIRES a command that permit() accepts.
 [[nodiscard]] Status check_address_claims(const Rights& writer, const Catalog& catalog,
-                                          const Command& command);
+                                          const Command& command, const NodesAtAddress& nodes_at = {});
 
 }  // namespace mesh::model

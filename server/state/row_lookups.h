@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/persistent_map.h"
@@ -77,6 +78,9 @@ class RowLookups {
                                                                   std::size_t count_max) const;
   [[nodiscard]] std::vector<const model::Member*> server_members() const;
 
+  // The sorted IDs of the nodes that have the address, or an instance with it. None for an empty address.
+  [[nodiscard]] std::vector<std::string_view> nodes_at(const std::string& address) const;
+
   // Whether an intention for the source node/NAME does anything other than allow all traffic.
   [[nodiscard]] bool restricts_node(std::string_view name) const;
   // Whether a node has a coordinate or an instance has a Proxy object.
@@ -86,7 +90,8 @@ class RowLookups {
   model::RowIndex<model::Leaf, LeafSerialOrder> leaves_by_serial_;
   model::RowIndex<model::Leaf, LeafNodeOrder> leaves_by_node_;
   model::RowIndex<model::Member, MemberLevelOrder> members_by_level_;
-  PersistentMap<std::string, int> restrictions_;  // by folded source
+  PersistentMap<std::string, int> restrictions_;                       // by folded source
+  PersistentMap<std::pair<std::string, std::string>, int> addresses_;  // rows by address and node ID
   std::size_t extended_rows_ = 0;
 };
 

@@ -135,7 +135,7 @@ class State {
   [[nodiscard]] const PortClaims& port_claims() const { return port_claims_; }
   [[nodiscard]] const RowLookups& lookups() const { return lookups_; }
   // Mesh names by released_at, ACL and join tokens by expires_at, removals by until, revocations by not_after,
-  // ephemeral members by revoked_at.
+  // ephemeral members by revoked_at, quota rows by the start of their day.
   [[nodiscard]] const ExpiryIndex& expiries() const { return expiries_; }
   // The lowest level that a member of kind Agent has reported. Revoked members do not count.
   [[nodiscard]] std::optional<std::uint32_t> lowest_agent_level() const;
