@@ -26,7 +26,7 @@ const model::Node* joined_node(const State& state, const model::Member* member) 
 void NodeHealth::on_member(const gossip::MemberEvent& event) {
   const std::string id = event.member.id.to_string();
   if (event.kind == gossip::MemberEventKind::Forgotten) members_.erase(id);
-  else members_.insert_or_assign(id, event.member.state);
+  else members_.set(id, event.member.state);
 }
 
 void NodeHealth::lead() {
@@ -48,7 +48,7 @@ std::vector<model::NodeVerdict> NodeHealth::decide(MonoTime now, const State& st
   std::vector<model::NodeVerdict> out;
   deadline_ = kNever;
   if (!gossip_since_) return out;
-  scan(state);
+  scan(now, state);
   if (!nodes_) deadline_ = now;
   const std::vector<Node> nodes = look(state);
   note_absent(now, nodes);
@@ -72,8 +72,10 @@ std::vector<model::NodeVerdict> NodeHealth::decide(MonoTime now, const State& st
   return out;
 }
 
-void NodeHealth::scan(const State& state) {
+void NodeHealth::scan(MonoTime now, const State& state) {
   const auto& rows = state.members().rows();
+  if (nodes_ && rows.size() > kHealthScanMembers && now < next_scan_) return;
+  next_scan_ = now + kHealthScanInterval;
   auto next = rows.lower_bound(scan_from_);
   for (std::size_t count = 0; count < kHealthScanMembers && next != rows.end(); ++count, ++next) {
     if (joined_node(state, next->second.value.get()) == nullptr) continue;
@@ -96,9 +98,9 @@ std::vector<NodeHealth::Node> NodeHealth::look(const State& state) {
 
 NodeHealth::Standing NodeHealth::standing_of(const std::string& node_id) const {
   if (node_id == self_) return Standing::Well;
-  const auto member = members_.find(node_id);
-  if (member == members_.end()) return Standing::Unknown;
-  switch (member->second) {
+  const gossip::MemberState* member = members_.find(node_id);
+  if (member == nullptr) return Standing::Unknown;
+  switch (*member) {
     case gossip::MemberState::Alive:
     case gossip::MemberState::Suspect:
       return Standing::Well;
@@ -114,8 +116,8 @@ void NodeHealth::note_absent(MonoTime now, const std::vector<Node>& nodes) {
   std::map<std::string, MonoTime, std::less<>> absent;
   for (const Node& node : nodes) {
     if (node.standing != Standing::Unknown) continue;
-    const auto before = absent_since_.find(*node.id);
-    absent.emplace(*node.id, before == absent_since_.end() ? now : before->second);
+    if (auto before = absent_since_.extract(*node.id)) absent.insert(absent.end(), std::move(before));
+    else absent.emplace_hint(absent.end(), *node.id, now);
   }
   absent_since_ = std::move(absent);
 }

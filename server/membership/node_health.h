@@ -22,6 +22,7 @@
 #include <string>
 #include <vector>
 
+#include "base/persistent_map.h"
 #include "base/time.h"
 #include "gossip/member.h"
 #include "model/rpc/command.h"
@@ -30,6 +31,8 @@
 namespace mesh::server {
 
 inline constexpr std::size_t kHealthScanMembers = 512;
+// Between two batches of a routine scan, if the members do not fit into one.
+inline constexpr Duration kHealthScanInterval = seconds(1);
 
 struct NodeHealthOptions {
   Duration settle = seconds(5);         // of this server's gossip, before a failure counts
@@ -62,6 +65,9 @@ class NodeHealth {
   // What gossip currently reports, before any grace period.
   enum class Standing : std::uint8_t { Well, Failed, Left, Unknown };
   [[nodiscard]] Standing standing_of(const std::string& node_id) const;
+  // By node ID. The difference between two copies names the nodes whose standing may have changed.
+  using GossipStates = PersistentMap<std::string, gossip::MemberState>;
+  [[nodiscard]] const GossipStates& gossip_states() const { return members_; }
 
  private:
   struct Node {
@@ -70,7 +76,7 @@ class NodeHealth {
     const model::Check* check;  // as it is; null: none
   };
 
-  void scan(const State& state);
+  void scan(MonoTime now, const State& state);
   [[nodiscard]] std::vector<Node> look(const State& state);
   void note_absent(MonoTime now, const std::vector<Node>& nodes);
   void note_doubt(MonoTime now, const std::vector<Node>& nodes);
@@ -80,11 +86,12 @@ class NodeHealth {
   NodeHealthOptions options_;
   std::string self_;
   std::optional<MonoTime> gossip_since_;
-  std::map<std::string, gossip::MemberState, std::less<>> members_;  // by node id
+  GossipStates members_;
   std::map<std::string, MonoTime, std::less<>> absent_since_;
   std::map<std::string, MonoTime, std::less<>> grace_until_;
   std::set<std::string, std::less<>> unsettled_;
   std::string scan_from_;
+  MonoTime next_scan_{};
   std::size_t scanned_nodes_ = 0;     // in the current round
   std::optional<std::size_t> nodes_;  // by the last complete round
   MonoTime doubt_since_ = kNever;

@@ -332,6 +332,10 @@ TEST_CASE("a large pool is scanned in batches, and a change is decided immediate
   pool.health.recheck(node_id(kNodes));
   EXPECT_EQ(write(), 1);
   EXPECT_EQ(pool.status(kNodes), "critical");
+  for (int change = 0; change < 4; ++change) EXPECT_EQ(write(), 0);  // changes do not hasten the scan
+  pool.now += kHealthScanInterval;
+  EXPECT_EQ(write(), 0);
+  pool.now += kHealthScanInterval;
   EXPECT_EQ(write(), 1);  // the scan finds the other
 
   // A new leader doubts itself by the whole pool, not by the first batch.
