@@ -16,7 +16,7 @@ struct ServerChannel::Parts {
   Parts(net::Loop& on_loop, net::HandshakePool& pool, Rng rng, ServerChannelOptions with)
       : loop(on_loop),
         options(hurried(std::move(with))),
-        dialer(loop, pool, [this] { return tls(); }),
+        dialer(loop, pool, [this] { return tls(); }, options.source),
         redial(loop, dialer, rng, options.redial) {}
 
   [[nodiscard]] static ServerChannelOptions hurried(ServerChannelOptions options) {

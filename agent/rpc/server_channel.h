@@ -6,6 +6,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -37,6 +38,7 @@ struct ServerChannelOptions {
   std::string datacenter;
   std::string trust_domain;
   net::RpcRedialOptions redial = {};
+  std::optional<net::IpAddress> source{};  // the local address, for a process that simulates many hosts
 };
 
 // That a certificate is one of a server of the cluster, not only of somebody with that name: a service called "server" gets

@@ -1,5 +1,6 @@
 // The client's end of one connection: a stream of HTTP/2 per call.
 #include <charconv>
+#include <map>
 #include <set>
 
 #include "base/text/message_decoder.h"
@@ -26,6 +27,11 @@ Http2Options client_options(const RpcHttp2ChannelOptions& options, const RpcMetr
   http2.sent_bytes = metrics.sent_bytes;
   return http2;
 }
+
+struct MessageBytes {
+  Counter sent;
+  Counter received;
+};
 
 }  // namespace
 
@@ -58,10 +64,21 @@ struct RpcHttp2Channel::Core final : Http2SessionObserver, std::enable_shared_fr
       return error(Code::Overloaded, "{} calls are pending, the limit is {}", open.size(), kRpcCallsPendingMax);
     return {};
   }
+  // The result lives as long as this object.
+  [[nodiscard]] const MessageBytes& message_bytes_of(RpcMethod method) {
+    if (const auto known = message_bytes.find(method.path); known != message_bytes.end()) return known->second;
+    MessageBytes& added = message_bytes[std::string(method.path)];
+    if (options.metrics == nullptr) return added;
+    const CounterFamily family = options.metrics->counters(
+        {"meshd_rpc_client_message_bytes_total", "Bytes of RPC messages, excluding HTTP/2 and TLS overhead.", {"method", "direction"}});
+    added = MessageBytes{family.with({method.path, "sent"}), family.with({method.path, "received"})};
+    return added;
+  }
 
   Loop& loop;
   RpcHttp2ChannelOptions options;
   RpcMetrics metrics;
+  std::map<std::string, MessageBytes, std::less<>> message_bytes;  // by method
   UniqueFunction<void(const Status&)> on_closed_fn;
   UniqueFunction<void()> on_going_away_fn;
   std::unique_ptr<Http2Session> session;  // null: closed
@@ -78,7 +95,8 @@ using Core = RpcHttp2Channel::Core;
 class ClientEnd : public RpcHalf {
  public:
   ClientEnd(std::shared_ptr<Core> core, RpcMethod method)
-      : RpcHalf(kRpcMessageBytesMax, core->unfinished), core_(std::move(core)), method_(method), started_(core_->loop.now()) {
+      : RpcHalf(kRpcMessageBytesMax, core->unfinished), core_(std::move(core)), message_bytes_(core_->message_bytes_of(method)),
+        method_(method), started_(core_->loop.now()) {
     core_->open.insert(this);
   }
   ~ClientEnd() override { leave(error(Code::Cancelled, "")); }
@@ -115,6 +133,7 @@ class ClientEnd : public RpcHalf {
   }
 
   std::shared_ptr<Core> core_;
+  const MessageBytes& message_bytes_;
 
  private:
   RpcMethod method_;
@@ -133,6 +152,7 @@ void ClientEnd::begin(Bytes request, MonoTime deadline, bool end) {
                                    {"te", "trailers"}};
   if (deadline != kNever) head.push_back({"grpc-timeout", timeout});
   stream_ = core_->session->request(head, *this, false);
+  message_bytes_.sent.add(request.size());
   stream_->send(grpc_prefix(request.size()));
   stream_->send(std::move(request));
   if (end) stream_->end();
@@ -173,6 +193,7 @@ class Http2Call final : public RpcCall, public ClientEnd {
   void on_message(ByteView) override {
     if (!answer_) {
       answer_ = reader().take_message();
+      message_bytes_.received.add(answer_->size());
       return;
     }
     stop_reading();
@@ -216,7 +237,10 @@ class Http2RpcStream final : public RpcStream, public ClientEnd {
 
  private:
   [[nodiscard]] bool ready() const override { return observer_ != nullptr && !paused_; }
-  void on_message(ByteView message) override { observer_->on_message(message); }
+  void on_message(ByteView message) override {
+    message_bytes_.received.add(message.size());
+    observer_->on_message(message);
+  }
   void on_complete() override { ended(take_outcome()); }
   void ended(Status status) override {
     if (observer_ == nullptr || end_) return;
@@ -252,6 +276,7 @@ bool Http2RpcStream::send(SharedBytes message) {
     fail_later(error(Code::Overloaded, "the other side is {} bytes behind, the limit is {}", queued, kRpcStreamQueueBytesMax));
     return true;
   }
+  message_bytes_.sent.add(message->size());
   stream_->send(grpc_prefix(message->size()));
   return stream_->send(std::move(message));
 }

@@ -22,12 +22,12 @@ constexpr Duration kConnectMax = seconds(1);
 class TlsDial final : public RpcDial {
  public:
   TlsDial(Loop& loop, HandshakePool& pool, TlsClientOptions options, const Endpoint& to, MonoTime deadline,
-          RpcDialer::OnDone on_done)
+          const std::optional<IpAddress>& source, RpcDialer::OnDone on_done)
       : loop_(loop),
         pool_(pool),
         options_(std::move(options)),
         on_done_(std::move(on_done)),
-        connect_(std::make_unique<StreamConnect>(loop, to, ConnectOptions{.deadline = std::min(deadline, loop.now() + kConnectMax)},
+        connect_(std::make_unique<StreamConnect>(loop, to, ConnectOptions{.deadline = std::min(deadline, loop.now() + kConnectMax), .source = source},
                                                  [this](Result<std::unique_ptr<Stream>> stream) { connected(std::move(stream)); })) {
     options_.deadline = deadline;
     options_.alpn = kAlpn;
@@ -72,7 +72,7 @@ std::unique_ptr<RpcDial> TlsDialer::dial(const Endpoint& to, MonoTime deadline, 
   TlsClientOptions options = options_();
   if (options.trust == nullptr && options.pinned_root_key_hash.empty())
     return std::make_unique<NoDial>(loop_, error(Code::Unavailable, "no root certificate is known yet"), std::move(on_done));
-  return std::make_unique<TlsDial>(loop_, pool_, std::move(options), to, deadline, std::move(on_done));
+  return std::make_unique<TlsDial>(loop_, pool_, std::move(options), to, deadline, source_, std::move(on_done));
 }
 
 // ---- the listener ----

@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <optional>
 
 #include "base/function.h"
 #include "base/telemetry/metrics.h"
@@ -23,15 +24,16 @@ namespace mesh::net {
 class TlsDialer final : public RpcDialer {
  public:
   // `options` is asked at each dial; its deadline is set to the dial's, its ALPN to h2. Null trust and no pinned root: the
-  // dial fails with Unavailable. pool must outlive the dials.
-  TlsDialer(Loop& loop, HandshakePool& pool, std::function<TlsClientOptions()> options)
-      : loop_(loop), pool_(pool), options_(std::move(options)) {}
+  // dial fails with Unavailable. pool must outlive the dials. Without `source`, the kernel chooses the local address.
+  TlsDialer(Loop& loop, HandshakePool& pool, std::function<TlsClientOptions()> options, std::optional<IpAddress> source = std::nullopt)
+      : loop_(loop), pool_(pool), options_(std::move(options)), source_(source) {}
   [[nodiscard]] std::unique_ptr<RpcDial> dial(const Endpoint& to, MonoTime deadline, OnDone on_done) override;
 
  private:
   Loop& loop_;
   HandshakePool& pool_;
   std::function<TlsClientOptions()> options_;
+  std::optional<IpAddress> source_;
 };
 
 struct RpcTlsListenerOptions {

@@ -480,6 +480,7 @@ TEST_CASE("rpc over HTTP/2: connections, calls by method and code, and bytes are
   for (const auto* line : {"meshd_rpc_server_connections 1\n", "meshd_rpc_client_connections 1\n",
                            "meshd_rpc_server_calls_total{method=\"/test.Service/Echo\",code=\"ok\"} 1\n",
                            "meshd_rpc_client_calls_total{method=\"/test.Service/Fail\",code=\"conflict\"} 1\n",
+                           "meshd_rpc_client_message_bytes_total{method=\"/test.Service/Echo\",direction=\"sent\"} 3\n",
                            "meshd_rpc_server_calls_total{method=\"unknown\",code=\"unsupported\"} 1\n",
                            "meshd_rpc_server_call_seconds_count{method=\"/test.Service/Echo\"} 1\n"}) {
     CAPTURE(line);
