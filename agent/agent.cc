@@ -346,9 +346,9 @@ bool Agent::may_hold(const model::CheckDefinition& check) const {
 }
 
 // True if one has changed.
-bool Agent::follow_aliases() {
+bool Agent::follow_aliases(const AliasIndex::CheckIds& ids) {
   const std::uint64_t revision = local_.revision();
-  for (const std::string& id : aliases_) {
+  for (const std::string& id : ids) {
     const LocalCheck* alias = local_.checks().find(id);
     if (alias == nullptr) continue;
     if (const std::string problem = sidecar_problem(*alias); !problem.empty()) {
@@ -404,7 +404,7 @@ void Agent::follow_listeners() {
   MonoTime next = loop_.now() < listener_grace_end_ ? listener_grace_end_ : kNever;
   for (const auto& [id, deadline] : drain_deadlines_) next = std::min(next, deadline);
   listener_timer_.start_at(next);
-  if (!follow_aliases() && !ended) return;
+  if (!follow_aliases(aliases_.all) && !ended) return;
   if (store_) store_->status_changed(local_);
   local_state_changed();
 }
@@ -449,16 +449,16 @@ void Agent::changed(std::uint64_t saved_revision, AgentControl::Done done) {
 
 void Agent::local_changed() {
   checks_.update(local_.checks());
-  aliases_.clear();
+  aliases_.all.clear();
   for (const auto& [id, check] : local_.checks())
-    if (check.row.type == "alias") aliases_.push_back(id);
+    if (check.row.type == "alias") aliases_.all.push_back(id);
   local_state_changed();
 }
 
 // Without the checks, which know what they have reported.
 void Agent::local_state_changed() {
   protections_.locate(local_, loop_.now());
-  follow_aliases();
+  follow_aliases(aliases_.all);
   // The proxy must know an instance before the catalog sends callers to it.
   if (!local_.services().same_version(view_->local.services())) publish();
   link_.set_local(local_);
@@ -472,7 +472,7 @@ void Agent::catalog_changed() {
   rollout_.update(replica);
   const bool protections_changed = follow_protections();
   if (follow_withdrawals()) return local_changed();
-  follow_aliases() || protections_changed ? local_state_changed() : refresh();
+  follow_aliases(aliases_.all) || protections_changed ? local_state_changed() : refresh();
 }
 
 // True if they have changed.

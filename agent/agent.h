@@ -21,6 +21,7 @@
 #include "agent/agent_metrics.h"
 #include "agent/state/catalog_cache.h"
 #include "agent/state/catalog_link.h"
+#include "agent/checks/alias_index.h"
 #include "agent/checks/external.h"
 #include "agent/checks/runner.h"
 #include "agent/claims/probe_guard.h"
@@ -147,12 +148,14 @@ class Agent {
   [[nodiscard]] model::Command leave_command() const;
   void registered(Status status, AgentControl::Done done);
   void changed(std::uint64_t saved_revision, AgentControl::Done done);
+  void add_waiter(std::uint64_t saved_revision, AgentControl::Done done);
   void local_changed();
   void local_state_changed();
   void catalog_changed();
   void check_result(const std::string& check_id, model::CheckStatus status, std::string_view output);
   [[nodiscard]] bool may_hold(const model::CheckDefinition& check) const;
-  bool follow_aliases();
+  void pass_on_result(const std::string& check_id, model::CheckStatus before);
+  bool follow_aliases(const AliasIndex::CheckIds& ids);
   [[nodiscard]] const LocalService* allocation_checked_by(const LocalCheck& check) const;
   [[nodiscard]] std::string sidecar_problem(const LocalCheck& alias) const;
   void follow_listeners();
@@ -190,7 +193,7 @@ class Agent {
   AgentMetrics metrics_;
   containers::Registrations containers_;
   bool started_ = false;
-  std::vector<std::string> aliases_;       // ids of such checks
+  AliasIndex aliases_;
   std::vector<std::string> own_checks_;    // of the configuration, outside of its services
   std::string leader_;
   std::uint64_t term_ = 0;

@@ -20,6 +20,7 @@ class AgentMetrics {
   void update(const CheckCounts& checks, const LocalStore* services, const CatalogCache* catalog);
   // When the catalog was current, as far as is known: how old DNS answers and `stale` reads are.
   void set_catalog_fresh_at(WallTime time) { catalog_fresh_at_.set(std::chrono::duration<double>(time.time_since_epoch()).count()); }
+  void set_sync_delays(std::uint64_t total) { sync_delays_.set(total); }
 
  private:
   struct Shown {
@@ -35,6 +36,7 @@ class AgentMetrics {
   Shown check_runs_;
   Shown check_failures_;
   Shown check_waits_, check_holds_;
+  Shown sync_delays_;
   Gauge catalog_fresh_at_{};
   File services_;
   File catalog_;

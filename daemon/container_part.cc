@@ -66,7 +66,7 @@ void ContainerPart::register_again() {
 }
 
 void ContainerPart::follow_client_ip(const agent::AgentView& view) {
-  const std::pair inputs(view.local.revision(),
+  const std::pair inputs(view.local.definition_revision(),
                          view.catalog.table_hash(model::config_table(model::ConfigKind::ServiceDefaults)));
   if (!enabled_ || std::exchange(preserving_inputs_, inputs) == inputs) return;
   std::set<std::string> ids;

@@ -80,7 +80,7 @@ void SteeringService::set_container_capture(bool captures) {
 void SteeringService::request_client_table(const agent::AgentView& view) {
   if (!uses_helper_) return;
   if (client_.requests_client_table()) return client_.request_client_table(view.local.node().address);
-  const std::pair state(view.local.revision(),
+  const std::pair state(view.local.definition_revision(),
                         view.catalog.table_hash(model::config_table(model::ConfigKind::ServiceDefaults)));
   if (std::exchange(without_client_ip_, state) == state) return;
   for (const auto& [id, service] : view.local.services())

@@ -118,9 +118,9 @@ CallerWatch::CallerWatch(net::Loop& loop, std::unique_ptr<HostView> host, Metric
       worker_(loop.ref(), net::WorkerPool::blocking()) {}
 
 void CallerWatch::update(const LocalState& local, const model::Catalog& catalog) {
-  if (revision_ == local.revision() && acl_mode_ == catalog.acl_mode()) return;
+  if (revision_ == local.definition_revision() && acl_mode_ == catalog.acl_mode()) return;
   acl_mode_ = catalog.acl_mode();
-  revision_ = local.revision();
+  revision_ = local.definition_revision();
   auto services = processes_of(local, catalog);
   for (ServiceProcess& service : services) {
     service.infer = infer_;

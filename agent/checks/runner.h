@@ -94,6 +94,8 @@ class CheckRunner {
   // Applies from each check's next run.
   void set_scripts(model::ScriptChecks scripts) { options_.scripts = scripts; }
   void set_tls(const model::Config::CheckTls& settings);
+  // Like update(), for one check whose status was set from outside.
+  void take_status(const LocalCheck& check);
   // A report of a TTL check has come: its time starts anew.
   void ttl_reported(std::string_view check_id);
   // Runs these checks now, and calls `done` once none of them passes only because of an earlier run. Skips those that

@@ -42,7 +42,7 @@ struct ProbeGuard::CachedClaims {
 };
 
 const FileClaims& ProbeGuard::claims_in(const AgentView& view) {
-  if (cached_ == nullptr || cached_->local.revision() != view.local.revision() ||
+  if (cached_ == nullptr || cached_->local.definition_revision() != view.local.definition_revision() ||
       cached_->acl_mode != view.catalog.acl_mode())
     cached_ = std::make_shared<const CachedClaims>(view);
   return cached_->files;

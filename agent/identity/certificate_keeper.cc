@@ -222,7 +222,7 @@ void CertificateKeeper::update(const AgentView& view) {
   clock_ahead_ = connected_ ? view.clock_ahead.value_or(Duration{}) : Duration{};
   // Roots first, because stored certificates are verified against them.
   if (view.connected || has_newer_roots(view.catalog)) take_roots(view);
-  if (view.local.revision() != local_revision_) take_services(view);
+  if (view.local.definition_revision() != local_revision_) take_services(view);
   if (view.connected) {
     take_placement(view);
     take_gateway_hosts(view);
@@ -252,7 +252,7 @@ void CertificateKeeper::look_after_refusal() {
 
 void CertificateKeeper::take_services(const AgentView& view) {
   const bool first = local_revision_ == std::numeric_limits<std::uint64_t>::max();
-  local_revision_ = view.local.revision();
+  local_revision_ = view.local.definition_revision();
   std::set<std::string> wanted;
   for (const auto& [id, service] : view.local.services()) {
     if (model::is_mesh_name(service.instance.name, service.direct != nullptr || service.instance.connect->native)) wanted.insert(model::fold_name(service.instance.name));

@@ -57,7 +57,7 @@ const std::string* GatewayKeys::secret(model::ConfigKind kind, std::string_view 
 }
 
 void GatewayKeys::update(const AgentView& view) {
-  const std::array inputs{view.local.revision(), view.catalog.config_index()};
+  const std::array inputs{view.local.definition_revision(), view.catalog.config_index()};
   if (!view.replica_ready || std::exchange(inputs_, inputs) == inputs) return;
   node_id_ = view.local.node().id;
   wanted_.clear();

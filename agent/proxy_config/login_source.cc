@@ -9,7 +9,7 @@
 namespace mesh::agent {
 
 void LoginSource::update(const AgentView& view) {
-  const std::array inputs{view.local.revision(), view.catalog.config_index()};
+  const std::array inputs{view.local.definition_revision(), view.catalog.config_index()};
   bool changed = view.replica_ready && std::exchange(inputs_, inputs) != inputs;
   if (changed) find_providers(view);
   for (auto& [name, provider] : providers_) {

@@ -33,7 +33,7 @@ OutsideNames::OutsideNames(net::Loop& loop, MetricRegistry& metrics, UniqueFunct
 OutsideNames::~OutsideNames() = default;
 
 void OutsideNames::update(const LocalState& local) {
-  if (std::exchange(revision_, local.revision()) == local.revision()) return;
+  if (std::exchange(revision_, local.definition_revision()) == local.definition_revision()) return;
   std::set<std::string> wanted;
   for (const auto& [id, service] : local.services())
     for (const std::string& address : {service.instance.address, service.sidecar_target.value_or(model::ServiceAddress{}).address})

@@ -394,7 +394,7 @@ void ProxyFeed::take_routes(const ProxyFeedInput& input, proxy::ProxySnapshot& n
 
 // Before take_local(), which moves the mark.
 void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  if (local_revision_ != input.local.revision()) {
+  if (local_revision_ != input.local.definition_revision()) {
     gateways_.clear();
     for (const auto& [id, service] : input.local.services())
       for (const model::Ingress& one : service.instance.ingress)
@@ -445,11 +445,11 @@ void ProxyFeed::take_callers(const ProxyFeedInput& input, proxy::ProxySnapshot& 
 }
 
 void ProxyFeed::take_local(const ProxyFeedInput& input, proxy::ProxySnapshot& next) {
-  if (last_ != nullptr && local_revision_ == input.local.revision() && names_ == input.names && files_ == input.files &&
+  if (last_ != nullptr && local_revision_ == input.local.definition_revision() && names_ == input.names && files_ == input.files &&
       previous_.acl_mode() == input.catalog.acl_mode() &&
       accounts_ == input.accounts && domains_ == input.domains && (gateways_.empty() || identities_ == input.identities))
     return;
-  local_revision_ = input.local.revision();
+  local_revision_ = input.local.definition_revision();
   names_ = input.names;
   files_ = input.files;
   accounts_ = input.accounts;

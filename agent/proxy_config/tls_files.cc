@@ -98,7 +98,7 @@ TlsFiles::TlsFiles(net::Loop& loop, MetricRegistry& metrics, UniqueFunction<void
 
 void TlsFiles::update(const LocalState& local, const std::set<TlsFileNames>& extra) {
   const bool same = std::exchange(extra_, extra) == extra;
-  if (std::exchange(revision_, local.revision()) == local.revision() && same) return;
+  if (std::exchange(revision_, local.definition_revision()) == local.definition_revision() && same) return;
   std::set<TlsFileNames> wanted = extra;
   for (const auto& [id, service] : local.services()) {
     for (const model::Ingress& ingress : service.instance.ingress) {

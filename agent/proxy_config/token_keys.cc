@@ -187,11 +187,11 @@ std::vector<TokenKeysFact> TokenKeys::faults() const {
 
 void TokenKeys::update(const model::Catalog& catalog, const LocalState& local, const std::shared_ptr<const OutsideTls>& files) {
   use_files(files);
-  const bool same = config_ == catalog.config_index() && intentions_ == catalog.intentions_index() && services_ == local.revision();
+  const bool same = config_ == catalog.config_index() && intentions_ == catalog.intentions_index() && services_ == local.definition_revision();
   if (same) return;
   config_ = catalog.config_index();
   intentions_ = catalog.intentions_index();
-  services_ = local.revision();
+  services_ = local.definition_revision();
   const auto entries = catalog.config_entries(model::ConfigKind::JwtProvider);
   if (entries.empty() && sources_.empty()) return;
   const std::set<std::string> wanted = wanted_providers(catalog, local);

@@ -31,7 +31,7 @@ QuotaReports::QuotaReports(net::Loop& loop, net::RpcChannel& servers, proxy::Api
 }
 
 void QuotaReports::on_view(const AgentViewPtr& view) {
-  const std::pair versions(view->catalog.config_index(), view->local.revision());
+  const std::pair versions(view->catalog.config_index(), view->local.definition_revision());
   if (std::exchange(seen_, versions) != versions) {
     gateways_.clear();
     std::set<std::string> providers;

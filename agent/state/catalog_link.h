@@ -59,6 +59,7 @@ class CatalogLink {
   void expire_topics();
   void replica_changed();
   void send(std::vector<model::Command> commands);
+  void log_delays(MonoTime now);
   void add_author(model::Command& command) const;
   void written(Result<model::CommandResult> result);
 
@@ -69,6 +70,8 @@ class CatalogLink {
   bool leaving_ = false;
   std::map<std::string, std::string, model::NameLess> authors_;  // by check ID, until the catalog has the changes
   std::uint64_t authored_revision_ = 0;
+  std::uint64_t logged_delays_ = 0;  // of the sync
+  MonoTime next_delay_log_{};
   LocalState local_;
   ChainCache chains_;
   UsedTopics used_;

@@ -170,6 +170,9 @@ class LocalState {
   [[nodiscard]] const Checks& checks() const { return checks_; }
   // Grows with every change.
   [[nodiscard]] std::uint64_t revision() const { return revision_; }
+  // The revision of the last change other than a check's status or output. A check's first success counts, because it
+  // sets has_passed. Use this as the key of whatever is derived from all services or checks.
+  [[nodiscard]] std::uint64_t definition_revision() const { return revision_ == result_revision_ ? before_results_ : revision_; }
 
   // Before any service is added.
   void configure_sidecars(SidecarSettings settings) { sidecars_ = std::move(settings); }
@@ -268,6 +271,8 @@ class LocalState {
   ProtectionsPtr protections_ = std::make_shared<const Protections>();
   LocalAddressesPtr local_addresses_ = std::make_shared<const LocalAddresses>();
   std::uint64_t revision_ = 0;
+  std::uint64_t result_revision_ = 0;  // of the last change that definition_revision() skips
+  std::uint64_t before_results_ = 0;   // definition_revision() at that change
 };
 
 }  // namespace mesh::agent

@@ -84,7 +84,7 @@ class Differ {
     const model::Node* present = catalog_.node(local_.node().id);
     if (present != nullptr && same_row(local_.node(), *present)) return;
     registration();
-    plan_.outputs_only = false;
+    plan_.results_only = false;
   }
 
   // Also fills conflicts_.
@@ -150,7 +150,7 @@ class Differ {
     if (present != nullptr && same_instance(wanted, *present)) return;
     bytes_ += encode(wanted).size();
     registration().services.push_back(wanted);
-    plan_.outputs_only = false;
+    plan_.results_only = false;
   }
 
   void compare_checks() {
@@ -164,7 +164,7 @@ class Differ {
     if (present != nullptr && same_row(wanted, *present)) return;
     bytes_ += encode(wanted).size();
     registration().checks.push_back(wanted);
-    if (present == nullptr || !check_update_can_wait(wanted, *present)) plan_.outputs_only = false;
+    if (present == nullptr || !check_update_can_wait(wanted, *present)) plan_.results_only = false;
   }
 
   [[nodiscard]] bool is_given_up(const model::ServiceInstance* present) const {
@@ -192,7 +192,7 @@ class Differ {
     removal.service_id = std::move(service_id);
     removal.check_id = std::move(check_id);
     plan_.removals.push_back(std::move(removal));
-    plan_.outputs_only = false;
+    plan_.results_only = false;
   }
 
   const LocalState& local_;
@@ -268,7 +268,7 @@ std::vector<model::Command> Sync::on_tick(MonoTime now) {
 std::vector<model::Command> Sync::compare(MonoTime now) {
   SyncPlan plan = diff(local_, *catalog_, synced_revision_);
   deadline_ = kNever;
-  if (plan.empty() || plan.outputs_only) {
+  if (plan.empty() || plan.results_only) {
     state_ = State::Resting;
     synced_revision_ = local_.revision();
     backoff_.reset();

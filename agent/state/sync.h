@@ -3,6 +3,7 @@
 //   diff(local, catalog) says what must be written; Sync paces it: at once on change, one round of writes at a time,
 //   the next round only when the replica shows the last one, back-off with jitter while no server answers, cut short
 //   when the catalog goes on, output of checks coalesced. Since it compares whole states, it also repairs what others wrote to this node's rows.
+//   After a check's result it compares only that check. sync_budget.h limits the rate of rounds, and output_schedule.h that of outputs.
 //
 // Thread: one (the agent loop). Values in, values out.
 //
@@ -11,10 +12,13 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "agent/state/local_state.h"
+#include "agent/state/output_schedule.h"
+#include "agent/state/sync_budget.h"
 #include "base/backoff.h"
 #include "base/result.h"
 #include "base/rng.h"
@@ -29,14 +33,16 @@ inline constexpr std::size_t kSyncBytesMax = std::size_t{512} << 10;  // and one
 inline constexpr std::size_t kSyncRemovalsMax = 64;
 inline constexpr Duration kSyncBackoffMin = milliseconds(100);
 inline constexpr Duration kSyncBackoffMax = seconds(15);
-inline constexpr Duration kSyncOutputInterval = seconds(60);  // between two rounds for outputs alone
 inline constexpr Duration kSyncSettleMax = seconds(5);        // then the replica's silence counts as a failure
 
-// What the catalog lacks. Empty: it agrees.
+// What the catalog lacks. Empty: it agrees, apart from stale_outputs.
 struct SyncPlan {
   std::optional<model::RegisterCommand> registration;
   std::vector<model::DeregisterCommand> removals;
-  bool outputs_only = true;  // nothing differs but the output of checks
+  std::vector<std::string> stale_outputs;  // IDs of the checks that differ only in an output that can wait
+  bool results_only = true;                // nothing differs but the status and output of checks
+  bool adds_instance = false;
+  bool complete = true;  // the registration has every row that differs
 
   [[nodiscard]] bool empty() const { return !registration && removals.empty(); }
 };
@@ -63,17 +69,30 @@ class Sync {
   [[nodiscard]] std::uint64_t synced_revision() const { return synced_revision_; }
   // Why the last round failed; none while all is well.
   [[nodiscard]] const std::optional<Error>& last_error() const { return last_error_; }
+  // Whether the replica is known to have the check's current status, whatever other checks are waiting for.
+  [[nodiscard]] bool has_synced(const std::string& check_id) const { return !compares_all_ && !pending_.contains(check_id); }
+
+  struct Delays {
+    std::uint64_t total = 0;  // rounds that waited for the budget
+    std::string last_id{};    // of a check or instance in the latest one
+  };
+  [[nodiscard]] const Delays& delays() const { return delays_; }
 
  private:
   enum class State : std::uint8_t {
     Waiting,   // no replica yet
     Resting,   // agrees, or only outputs differ
+    Delayed,   // differs; the budget allows a round at deadline_
     Writing,   // outstanding_ answers are owed
     Settling,  // written; the replica is to show written_index_
     Backoff,   // failed; again at deadline_
   };
 
+  bool note_check(MonoTime now, const std::string& check_id);
+  bool note_replica(MonoTime now, const model::Catalog& before);
+  [[nodiscard]] SyncPlan make_plan(MonoTime now);
   [[nodiscard]] std::vector<model::Command> compare(MonoTime now);
+  [[nodiscard]] std::vector<model::Command> start_round(MonoTime now, SyncPlan plan);
   void back_off(MonoTime now, Error why);
 
   LocalState local_;
@@ -82,6 +101,12 @@ class Sync {
   State state_ = State::Waiting;
   MonoTime deadline_ = kNever;
   MonoTime outputs_at_{};           // outputs alone may be written from then on
+  bool compares_all_ = true;        // else only the checks in pending_ can differ, and the outputs in outputs_
+  std::set<std::string, model::NameLess> pending_;  // until the replica shows their results
+  OutputSchedule outputs_{rng_.fork()};
+  SyncBudget budget_;
+  Delays delays_;
+  std::uint64_t written_revision_ = 0;  // the local revision, if the last round was complete and has not failed
   std::size_t outstanding_ = 0;
   std::uint64_t written_index_ = 0;
   std::uint64_t failed_index_ = 0;  // of the catalog when the last round failed
