@@ -77,7 +77,7 @@ Agent::Agent(net::Loop& loop, net::RpcChannel& channel, Rng rng, const AgentOpti
       rollout_(loop, servers_),
       metrics_(options.metrics),
       waiter_timer_(loop, [this] { refresh(); }),
-      status_timer_(loop, [this] { ask_status(); }),
+      status_(loop, servers_, rng.fork(), [this](const StatusSample* sample) { take_status(sample); }),
       listener_timer_(loop, [this] { follow_listeners(); }) {
   local_.configure_sidecars(options_.sidecars);
   if (!options_.data_dir.empty()) disk_ = std::make_unique<net::WorkQueue>(loop_.ref(), net::WorkerPool::blocking());
@@ -110,7 +110,8 @@ Status Agent::start(const std::vector<model::ServiceDefinition>& services, const
   leave_out_forbidden();
   local_changed();
   link_.start();
-  ask_status();
+  status_.follow(link_.replica().news());
+  status_.start();
   return {};
 }
 
@@ -469,6 +470,7 @@ void Agent::catalog_changed() {
   const Replica& replica = link_.replica();
   if (cache_ && replica.ready()) cache_->changed(replica.catalog(), wall_now() - (loop_.now() - replica.fresh_at()));
   external_.update(replica.catalog());
+  status_.follow(replica.news());
   rollout_.update(replica);
   const bool protections_changed = follow_protections();
   if (follow_withdrawals()) return local_changed();
@@ -516,21 +518,17 @@ void Agent::hear_event(const gossip::UserEvent& event) {
   publish();
 }
 
-void Agent::ask_status() {
-  servers_.status(loop_.now() + kStatusInterval, [this, asked = mono_now(), known = link_.replica().catalog().index()](Result<model::StatusResponse> response) {
-    leader_ = response.ok() ? response->leader : std::string();
-    if (response.ok() && response->removed) return told_removed();
-    if (response.ok()) {
-      take_clock(response->time, mono_now() - asked);
-      term_ = response->term;
-      rollout_.set_term(response->term);
-      kv_bytes_ = response->kv_bytes;
-      kv_bytes_max_ = response->kv_bytes_max;
-      if (response->applied_index >= known) take_allowed_services(response->allowed_services);  // a server can lag
-    }
-    status_timer_.start_after(leader_.empty() ? kStatusRetry : kStatusInterval);
-    refresh();
-  });
+void Agent::take_status(const StatusSample* sample) {
+  if (sample != nullptr) {
+    const model::StatusResponse& response = sample->response;
+    if (response.removed) return told_removed();
+    take_clock(response.time, sample->took);
+    rollout_.set_term(status_.term());
+    kv_bytes_ = response.kv_bytes;
+    kv_bytes_max_ = response.kv_bytes_max;
+    if (sample->is_current) take_allowed_services(response.allowed_services);
+  }
+  refresh();
 }
 
 void Agent::take_allowed_services(const std::vector<std::string>& patterns) {
@@ -548,7 +546,6 @@ void Agent::take_allowed_services(const std::vector<std::string>& patterns) {
 
 // Such a node is refused everywhere, so nothing that it still does is of use. One that leaves is given time to end in order.
 void Agent::told_removed() {
-  status_timer_.start_after(kStatusInterval);
   if (!on_removed_ || loop_.now() < leaving_until_) return;
   // Lets `meshctl doctor` explain why the agent has stopped. The error below is logged in any case.
   if (disk_ && make_dirs(options_.data_dir + "/cache").ok()) (void)write_file_atomic(options_.data_dir + kRemovedMarker, "");
@@ -587,8 +584,8 @@ void Agent::publish() {
                                                     .replica_ready = link_.replica().ready(),
                                                     .connected = link_.replica().connected(),
                                                     .fresh_at = link_.replica().fresh_at(),
-                                                    .leader = leader_,
-                                                    .term = term_,
+                                                    .leader = status_.leader(),
+                                                    .term = status_.term(),
                                                     .members = members_,
                                                     .user_events = user_events_,
                                                     .clock_ahead = clock_ahead_,
@@ -597,7 +594,8 @@ void Agent::publish() {
                                                     .kv_bytes_max = kv_bytes_max_,
                                                     .listening = listening_,
                                                     .demand = link_.demand(),
-                                                    .watch_failure = link_.replica().failure()});
+                                                    .watch_failure = link_.replica().failure(),
+                                                    .heartbeat_interval = link_.replica().heartbeat_interval()});
   view_ = std::move(next);
   on_view_(view_);
 }

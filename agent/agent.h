@@ -35,6 +35,7 @@
 #include "agent/proxy/snapshot/socket_guard.h"
 #include "agent/reports/rollout_reports.h"
 #include "agent/rpc/server_client.h"
+#include "agent/rpc/status_poll.h"
 #include "agent/view.h"
 #include "base/os/reserved_paths.h"
 #include "base/rng.h"
@@ -53,9 +54,7 @@ struct ProcessNames;
 inline constexpr std::size_t kControlWaitersMax = 4096;
 inline constexpr Duration kLeaveTimeout = seconds(8);  // less than meshctl waits; a server leaves Raft as well
 inline constexpr Duration kLeftGrace = seconds(30);   // for whoever asked to leave, to end this process
-inline constexpr Duration kStatusInterval = seconds(5);
 inline constexpr Duration kClockCallMax = seconds(2);        // a slower answer says nothing about the clock
-inline constexpr Duration kStatusRetry = milliseconds(100);  // while no leader is known
 
 struct AgentOptions {
   model::Node node;  // with id, name, address, datacenter
@@ -164,7 +163,7 @@ class Agent {
   bool follow_protections();
   [[nodiscard]] WallTime servers_now() const;
   void check_expired(const model::CheckDefinition& check);
-  void ask_status();
+  void take_status(const StatusSample* sample);
   void told_removed();
   void take_allowed_services(const std::vector<std::string>& patterns);
   void take_clock(WallTime servers, Duration took);
@@ -195,8 +194,6 @@ class Agent {
   bool started_ = false;
   AliasIndex aliases_;
   std::vector<std::string> own_checks_;    // of the configuration, outside of its services
-  std::string leader_;
-  std::uint64_t term_ = 0;
   MembersPtr members_;
   std::shared_ptr<const ListenAddresses> listening_;
   UserEventsPtr user_events_;
@@ -208,7 +205,7 @@ class Agent {
   AgentViewPtr view_;
   std::deque<Waiter> waiters_;
   net::Timer waiter_timer_;
-  net::Timer status_timer_;
+  StatusPoll status_;
   SidecarHealth sidecar_health_;
   MonoTime listener_grace_end_{};
   std::map<std::string, MonoTime, model::NameLess> drain_deadlines_;  // by service ID

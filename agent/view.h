@@ -45,6 +45,7 @@ struct AgentView {
   std::shared_ptr<const ListenAddresses> listening = nullptr;  // null until the listeners are open
   std::shared_ptr<CatalogDemand> demand = nullptr;  // null if nothing can be loaded
   std::optional<Error> watch_failure{};  // why it is not connected; Code::Denied: the servers reject this node
+  Duration heartbeat_interval{};  // of the watch stream; 0: not known
 
   [[nodiscard]] bool has_leader() const { return connected && !leader.empty(); }
   // Records the use of a topic, and returns whether this view has it. If not, it is being loaded.

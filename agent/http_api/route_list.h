@@ -235,7 +235,7 @@
   ACT(Free, Post, "/v1/mesh/ui/session", ui_session_create, "")                                                        \
   ACT(Free, Delete, "/v1/mesh/ui/session", ui_session_delete, "")                                                      \
   ACT(OperatorRead, Get, "/v1/mesh/flows", mesh_flows, "service since")                                                \
-  ACT(Named, Get, "/v1/mesh/rollout", mesh_rollout, "min-level")                                                       \
+  ACT(Named, Get, "/v1/mesh/rollout", mesh_rollout, "min-level min-index")                                             \
   ACT(OperatorRead, Get, "/v1/mesh/history", history_list, "since service node kind name change limit undoable")       \
   ACT(OperatorRead, Get, "/v1/mesh/history/state", history_state, "at service node kind")                              \
   ACT(OperatorRead, Get, "/v1/mesh/history/diff", history_diff, "from to service node kind")                           \

@@ -1,5 +1,6 @@
-// RolloutReports: tells the leader which policy this agent has (model/policy/rollout.h): when that changes, and once in each term. One call at a
-// time; one that fails is made again at the next event. Agent loop; the client outlives this.
+// RolloutReports: tells the leader which policy this agent has (model/policy/rollout.h): when that changes, and once in each term. In a large
+// cluster, a change of tokens and ACL policies alone is reported only on the leader's request. One call at a time;
+// one that fails is made again at the next event. Agent loop; the client outlives this.
 #pragma once
 
 #include <optional>
@@ -14,17 +15,27 @@ class RolloutReports {
   RolloutReports(net::Loop& loop, ServerClient& servers) : loop_(loop), servers_(servers) {}
 
   void update(const Replica& replica);
+  void update(const model::Catalog& catalog, const WatchNews& news);
   // Raft's, whenever a server has told it.
   void set_term(std::uint64_t term);
 
  private:
+  struct Policy {
+    model::RolloutReport report;
+    std::uint64_t hash_without_acl = 0;
+  };
+
+  [[nodiscard]] bool is_due() const;
   void tell();
 
   net::Loop& loop_;
   ServerClient& servers_;
-  std::optional<model::RolloutReport> held_;
+  std::optional<Policy> held_;
+  std::optional<model::ServerNotice> notice_;
   std::uint64_t term_ = 0;
-  std::optional<std::pair<std::uint64_t, std::uint64_t>> told_;  // term and hash
+  std::optional<Policy> told_;
+  std::uint64_t told_term_ = 0;
+  bool on_request_ = false;  // by the last receipt
   bool telling_ = false;
 };
 

@@ -75,6 +75,7 @@ std::unique_ptr<net::RpcStream> ServerChannel::open(net::RpcMethod method, Bytes
 
 bool ServerChannel::refused() const { return parts_->redial.refused(); }
 std::uint64_t ServerChannel::generation() const { return parts_->redial.generation(); }
+void ServerChannel::set_ping_intervals(net::RpcPingIntervals intervals) { parts_->redial.set_ping_intervals(intervals); }
 
 void ServerChannel::set_servers(std::vector<net::Endpoint> servers) {
   parts_->servers = std::move(servers);

@@ -57,6 +57,7 @@ class ServerChannel final : public net::RpcChannel {
                                                      net::RpcStreamObserver& observer) override;
   [[nodiscard]] bool refused() const override;
   [[nodiscard]] std::uint64_t generation() const override;
+  void set_ping_intervals(net::RpcPingIntervals intervals) override;
 
   // Each may be called again while it runs. New identity or trust: a new connection is made under it and takes the new
   // calls; the old one ends when its calls have.

@@ -38,7 +38,7 @@ Replica::~Replica() = default;
 
 void Replica::restore(model::Catalog catalog, MonoTime fresh_at) {
   catalog_ = std::move(catalog);
-  restored_index_ = catalog_.index();
+  news_.index = restored_index_ = catalog_.index();
   fresh_at_ = fresh_at;
   ready_ = true;
 }
@@ -131,6 +131,7 @@ Status Replica::take(model::WatchMessage message) {
   loading_ = loading_ && catalog_.is_partial();  // a complete replica resumes without a snapshot
   backoff_ = kReplicaRetryMin;
   fresh_at_ = loop_.now() - leader_contact;
+  news_.index = catalog_.index();
   schedule_update();
   send_awaited_index();
   on_change_();

@@ -14,6 +14,7 @@
 #include <memory>
 #include <optional>
 
+#include "agent/rpc/watch_news.h"
 #include "base/function.h"
 #include "base/monitor.h"
 #include "base/rng.h"
@@ -32,7 +33,7 @@ namespace mesh::agent {
 inline constexpr Duration kReplicaRetryMin = milliseconds(50);
 inline constexpr Duration kReplicaRetryMax = seconds(10);
 inline constexpr Duration kReplicaUnreachedRetryMax = milliseconds(500);
-inline constexpr Duration kReplicaSilenceMax = seconds(10);  // servers send a heartbeat every second
+inline constexpr Duration kReplicaSilenceMax = seconds(10);  // twice the longest heartbeat interval
 inline constexpr std::size_t kReplicaBytesMax = std::size_t{256} << 20;
 // A change of subscriptions costs the server time for every topic, so changes are spaced accordingly.
 inline constexpr Duration kTopicUpdatePause = microseconds(100);
@@ -67,6 +68,9 @@ class Replica final : private net::RpcStreamObserver {
   [[nodiscard]] const std::optional<Error>& failure() const { return failure_; }
   // The catalog was current on the leader at this time, as far as is known.
   [[nodiscard]] MonoTime fresh_at() const { return fresh_at_; }
+  [[nodiscard]] const WatchNews& news() const { return news_; }
+  // As the server has announced it; zero if it has not.
+  [[nodiscard]] Duration heartbeat_interval() const { return news_.notice ? news_.notice->heartbeat_interval : Duration{}; }
 
  private:
   void subscribe();
@@ -77,6 +81,7 @@ class Replica final : private net::RpcStreamObserver {
   [[nodiscard]] Status take_snapshot_rows(const model::WatchMessage& message);
   [[nodiscard]] Status take_snapshot_end(const model::WatchMessage& message);
   [[nodiscard]] Status take_heartbeat(const model::WatchMessage& message);
+  void take_notice(const model::WatchMessage& message);
   void schedule_update();
   void send_topics();
   void send_awaited_index();
@@ -105,6 +110,9 @@ class Replica final : private net::RpcStreamObserver {
   bool distrust_ = false;  // the hash did not agree: ask for everything
   std::optional<Error> failure_;
   MonoTime fresh_at_{};
+  WatchNews news_;
+  bool awaits_notice_ = false;  // the stream is new
+  bool moving_ = false;         // it replaces a working stream, and has not delivered yet
   Duration backoff_ = kReplicaRetryMin;
   MonoTime told_at_{};  // of the last warning
   net::Timer update_;

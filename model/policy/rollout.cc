@@ -1,18 +1,25 @@
 #include "model/policy/rollout.h"
 
 #include <algorithm>
+#include <array>
 
 namespace mesh::model {
 
 MESH_MESSAGE_TABLE(RolloutReport, MESH_ROLLOUT_REPORT_FIELDS)
+MESH_MESSAGE_TABLE(RolloutReceipt, MESH_ROLLOUT_RECEIPT_FIELDS)
 MESH_MESSAGE_TABLE(RolloutNode, MESH_ROLLOUT_NODE_FIELDS)
 MESH_MESSAGE_TABLE(RolloutEntry, MESH_ROLLOUT_ENTRY_FIELDS)
 MESH_MESSAGE_TABLE(Rollout, MESH_ROLLOUT_FIELDS)
 
+constexpr std::array<TableId, 8> kRolloutTables = {kTableIntentions,    kTableGrants, kTableConfig,  kTableExtendedConfig,
+                                                   kTableGatewayConfig, kTableAcl,    kTableCluster, kTableRevocations};
+
+bool is_policy_table(TableId table) { return std::ranges::count(kRolloutTables, table) != 0; }
+
 std::uint64_t policy_hash(const Catalog& catalog) {
   const std::vector<TableHash> hashes = catalog.table_hashes();
   std::uint64_t sum = 0;
-  for (const TableId table : {kTableIntentions, kTableGrants, kTableConfig, kTableExtendedConfig, kTableGatewayConfig, kTableAcl, kTableCluster, kTableRevocations}) sum += hash_in(hashes, table);
+  for (const TableId table : kRolloutTables) sum += hash_in(hashes, table);
   return sum;
 }
 

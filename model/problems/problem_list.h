@@ -16,6 +16,7 @@ inline constexpr std::size_t kHostRestartsMax = 64;
 inline constexpr Duration kRestartReportPeriod = minutes(10);
 // An unchanged report is repeated this often, which shows that the host can reach the leader.
 inline constexpr Duration kHostReportRefresh = seconds(10);
+inline constexpr Duration kHostReportRefreshMax = minutes(1);  // in a large cluster
 inline constexpr Duration kDisabledHostReportRefresh = minutes(5);  // without remote diagnostics
 
 #define MESH_PROBLEMS_REQUEST_FIELDS(F)                                                        \
@@ -50,6 +51,12 @@ struct InstanceRestart {
   F(4, ListOf<InstanceRestart>, restarts, "Restarts", "within kRestartReportPeriod, newest first")
 struct HostReport {
   MESH_MESSAGE(HostReport, MESH_HOST_REPORT_FIELDS)
+};
+
+#define MESH_HOST_REPORT_RECEIPT_FIELDS(F) \
+  F(1, Duration, refresh, "Refresh", "when to repeat an unchanged report; 0: kHostReportRefresh")
+struct HostReportReceipt {
+  MESH_MESSAGE(HostReportReceipt, MESH_HOST_REPORT_RECEIPT_FIELDS)
 };
 
 // Drops what exceeds the limits, and replaces control characters and invalid UTF-8 with '?'.

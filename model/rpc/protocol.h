@@ -196,7 +196,8 @@ struct TransferResponse {
   F(5, ListOf<TableHash>, known_hashes, "KnownHashes", "of every table that the replica holds") \
   F(6, ListOf<Topic>, topics, "Topics", "what the agent needs; empty: the complete catalog")      \
   F(7, ListOf<TopicHash>, known_topics, "KnownTopics", "of a partial replica")                    \
-  F(8, bool, shares_catalog, "SharesCatalog", "the agent is in the server's process and needs only heartbeats")
+  F(8, bool, shares_catalog, "SharesCatalog", "the agent is in the server's process and needs only heartbeats") \
+  F(20, bool, reads_notices, "ReadsNotices", "the agent accepts the heartbeat interval of a ServerNotice")
 struct WatchRequest {
   MESH_MESSAGE(WatchRequest, MESH_WATCH_REQUEST_FIELDS)
 };
@@ -215,6 +216,18 @@ struct WatchUpdate {
   E(4, Delta, "delta")
 MESH_ENUM(WatchKind, std::uint8_t, MESH_WATCH_KIND_VALUES)
 
+// What an agent would otherwise have to poll for.
+#define MESH_SERVER_NOTICE_FIELDS(F)                                                               \
+  F(1, std::string, leader, "Leader", "ADDRESS:PORT of its RPC; empty: none is known")             \
+  F(2, std::uint64_t, term, "Term", "")                                                            \
+  F(3, Duration, heartbeat_interval, "HeartbeatInterval", "the next heartbeat follows within this") \
+  F(4, std::uint64_t, rollout_index, "RolloutIndex", "the leader wants a RolloutReport that covers this index")
+struct ServerNotice {
+  MESH_MESSAGE(ServerNotice, MESH_SERVER_NOTICE_FIELDS)
+};
+inline constexpr Duration kWatchHeartbeatMin = seconds(1);
+inline constexpr Duration kWatchHeartbeatMax = seconds(5);  // on a server with many streams
+
 #define MESH_WATCH_MESSAGE_FIELDS(F)                                                              \
   F(1, WatchKind, kind, "Kind", "")                                                               \
   F(2, std::uint64_t, index, "Index", "the catalog is that of this index after the message")      \
@@ -222,7 +235,9 @@ MESH_ENUM(WatchKind, std::uint8_t, MESH_WATCH_KIND_VALUES)
   F(5, Duration, leader_contact, "LeaderContact", "how old the server's knowledge of the leader's commit is") \
   F(6, ListOf<TableHash>, hashes, "Hashes", "of the server's tables after the message; not of SnapshotBegin and SnapshotRows") \
   F(7, ListOf<TopicHash>, topic_hashes, "TopicHashes", "of the topics that a Delta affects; SnapshotEnd has all") \
-  F(8, ListOf<TableHash>, kept_tables, "KeptTables", "of SnapshotBegin: tables that the snapshot does not replace")
+  F(8, ListOf<TableHash>, kept_tables, "KeptTables", "of SnapshotBegin: tables that the snapshot does not replace") \
+  F(20, std::optional<ServerNotice>, notice, "Notice", "of Heartbeat and SnapshotEnd; absent: an older release") \
+  F(21, bool, member_changed, "MemberChanged", "of Heartbeat: the subscriber's own member row has changed")
 struct WatchMessage {
   MESH_MESSAGE(WatchMessage, MESH_WATCH_MESSAGE_FIELDS)
 };

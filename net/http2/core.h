@@ -136,7 +136,7 @@ struct Http2Core final : StreamObserver, std::enable_shared_from_this<Http2Core>
   Loop& loop;
   std::unique_ptr<ByteStream> stream;  // null: over
   const Http2Session::Role role;
-  const Http2Options options;
+  Http2Options options;  // only keepalive_interval changes
   Http2SessionObserver* observer;      // null: over or abandoned
   nghttp2_session* library = nullptr;  // null on the fast path. Otherwise it lives as long as this: its callbacks may be on the stack
   std::unordered_map<std::int32_t, Http2StatePtr, std::hash<std::int32_t>, std::equal_to<>,

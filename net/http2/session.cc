@@ -688,6 +688,12 @@ bool Http2Session::poll_congestion() {
 
 bool Http2Session::poll_loss() { return !core_->over && core_->packet_loss.poll(core_->stream->descriptor(), core_->loop.turn_began()); }
 
+void Http2Session::set_keepalive_interval(Duration interval) {
+  if (std::exchange(core_->options.keepalive_interval, interval) <= interval) return;
+  core_->keepalive.restart_interval(core_->loop.now());
+  core_->arm_timer();
+}
+
 MonoTime Http2Session::last_received() const { return core_->keepalive.last_received(); }
 std::size_t Http2Session::streams() const { return core_->states.size(); }
 std::size_t Http2Session::incomplete_header_bytes() const { return core_->heading == nullptr ? 0 : core_->heading->incoming_bytes; }

@@ -281,6 +281,8 @@ class Http2Session {
 
   // Client: checks a parked connection, which closes unless the peer responds promptly. Ping also hastens a check by Request.
   void wake(Http2Wake how);
+  // Replaces Http2Options::keepalive_interval. A shorter one is measured from now.
+  void set_keepalive_interval(Duration interval);
   // The server's Http2Options::workers.
   [[nodiscard]] std::size_t peer_workers() const;
 

@@ -85,6 +85,12 @@ class RpcStream {
   virtual void resume() = 0;
 };
 
+// How long a connection may be quiet before it is pinged. Values below the channel's own setting have no effect.
+struct RpcPingIntervals {
+  Duration in_use{};  // while a call or stream is open
+  Duration idle{};
+};
+
 class RpcChannel {
  public:
   using OnReply = UniqueFunction<void(Result<Bytes>)>;
@@ -102,6 +108,8 @@ class RpcChannel {
   [[nodiscard]] virtual bool refused() const { return false; }
   // Changes when a new connection replaces the current one. Streams on the old one are closed after a grace period.
   [[nodiscard]] virtual std::uint64_t generation() const { return 0; }
+  // Also applies to later connections. A new call still detects a silent server as quickly as before.
+  virtual void set_ping_intervals(RpcPingIntervals /*intervals*/) {}
 };
 
 // ---- server side ----

@@ -54,6 +54,8 @@ class RpcHttp2Channel final : public RpcChannel {
                                               OnReply on_reply) override;
   [[nodiscard]] std::unique_ptr<RpcStream> open(RpcMethod method, Bytes request, RpcStreamObserver& observer) override;
 
+  void set_ping_intervals(RpcPingIntervals intervals) override;
+
   // False: closed, or the server is going away; new calls fail with Unavailable.
   [[nodiscard]] bool accepting() const;
   // fn is called at most once, when the server says that it takes no new calls; open ones go on.

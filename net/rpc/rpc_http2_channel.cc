@@ -1,4 +1,5 @@
 // The client's end of one connection: a stream of HTTP/2 per call.
+#include <algorithm>
 #include <charconv>
 #include <map>
 #include <set>
@@ -74,9 +75,14 @@ struct RpcHttp2Channel::Core final : Http2SessionObserver, std::enable_shared_fr
     added = MessageBytes{family.with({method.path, "sent"}), family.with({method.path, "received"})};
     return added;
   }
+  void update_pings() const {
+    if (session == nullptr) return;
+    session->set_keepalive_interval(std::max(options.keepalive_interval, open.empty() ? pings.idle : pings.in_use));
+  }
 
   Loop& loop;
   RpcHttp2ChannelOptions options;
+  RpcPingIntervals pings;
   RpcMetrics metrics;
   std::map<std::string, MessageBytes, std::less<>> message_bytes;  // by method
   UniqueFunction<void(const Status&)> on_closed_fn;
@@ -98,6 +104,7 @@ class ClientEnd : public RpcHalf {
       : RpcHalf(kRpcMessageBytesMax, core->unfinished), core_(std::move(core)), message_bytes_(core_->message_bytes_of(method)),
         method_(method), started_(core_->loop.now()) {
     core_->open.insert(this);
+    core_->update_pings();
   }
   ~ClientEnd() override { leave(error(Code::Cancelled, "")); }
 
@@ -130,6 +137,7 @@ class ClientEnd : public RpcHalf {
   // It is over, as the user will hear.
   void leave(const Status& status) {
     if (core_->open.erase(this) != 0) core_->metrics.ended(method_.path, status, core_->loop.now() - started_);
+    core_->update_pings();
   }
 
   std::shared_ptr<Core> core_;
@@ -309,6 +317,11 @@ std::unique_ptr<RpcStream> RpcHttp2Channel::open(RpcMethod method, Bytes request
   auto stream = std::make_unique<Http2RpcStream>(core_, method, observer);
   stream->begin(std::move(request), kNever, false);
   return stream;
+}
+
+void RpcHttp2Channel::set_ping_intervals(RpcPingIntervals intervals) {
+  core_->pings = intervals;
+  core_->update_pings();
 }
 
 bool RpcHttp2Channel::accepting() const { return core_->session != nullptr && core_->session->accepting(); }

@@ -110,6 +110,7 @@ struct RpcRedialChannel::Core {
   std::uint64_t generation = 0;
   std::list<std::unique_ptr<Link>> draining;
   RpcLinkState state;
+  RpcPingIntervals ping_intervals;
   UniqueFunction<void()> on_change;
 };
 
@@ -198,6 +199,7 @@ void RpcRedialChannel::Core::connected(std::unique_ptr<ByteStream> stream) {
   link->channel = std::make_unique<RpcHttp2Channel>(std::move(stream), options.channel,
                                                     [this, link](const Status& why) { closed(link, why); });
   link->channel->set_on_going_away([this, link] { going_away(link); });
+  link->channel->set_ping_intervals(ping_intervals);
   start_round();
   refused = false;
   state = RpcLinkState{.connected = true, .server = dialling, .since = link->since};
@@ -268,6 +270,10 @@ void RpcRedialChannel::dial_at_once() {
 }
 bool RpcRedialChannel::refused() const { return core_->refused; }
 std::uint64_t RpcRedialChannel::generation() const { return core_->generation; }
+void RpcRedialChannel::set_ping_intervals(RpcPingIntervals intervals) {
+  core_->ping_intervals = intervals;
+  if (core_->current != nullptr) core_->current->channel->set_ping_intervals(intervals);
+}
 const RpcLinkState& RpcRedialChannel::state() const { return core_->state; }
 void RpcRedialChannel::set_on_change(UniqueFunction<void()> fn) { core_->on_change = std::move(fn); }
 

@@ -31,6 +31,11 @@ struct RpcRedialOptions {
   Duration drain_time_max = seconds(60);     // for what still runs on a connection that is being replaced
   std::size_t draining_max = 4;              // such connections; more: the oldest is closed
   RpcHttp2ChannelOptions channel = {};
+  // Each channel has a random home among the servers. If it is connected elsewhere, it returns after half of this to all of
+  // it, provided that `is_fit` accepts the home's response to an empty `probe` call. Zero: it stays.
+  Duration return_after{};
+  RpcMethod probe{};
+  bool (*is_fit)(ByteView response) = nullptr;
 };
 
 struct RpcLinkState {
@@ -63,6 +68,7 @@ class RpcRedialChannel final : public RpcChannel {
   void dial_at_once();
   [[nodiscard]] bool refused() const override;
   [[nodiscard]] std::uint64_t generation() const override;
+  void set_ping_intervals(RpcPingIntervals intervals) override;
 
   [[nodiscard]] const RpcLinkState& state() const;
   // One line for people: "connected to 10.0.0.11:8300", or why not and when it is tried again.

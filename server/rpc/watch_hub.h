@@ -41,7 +41,9 @@ class WatchHub {
   static constexpr std::size_t kSnapshotBurstBytes = std::size_t{512} << 10;
   static constexpr Duration kSnapshotPause = milliseconds(1);
   static constexpr std::size_t kIndexSliceRows = 2048;
-  static constexpr Duration kHeartbeatInterval = seconds(1);
+  static constexpr Duration kHeartbeatInterval = model::kWatchHeartbeatMin;
+  // The interval grows by a second for each this many streams, for the agents that accept that.
+  static constexpr std::size_t kHeartbeatsPerSecond = 200;
 
   struct Limits {
     std::size_t queue_deltas = kQueueDeltasMax;
@@ -51,6 +53,7 @@ class WatchHub {
     std::size_t snapshot_burst_bytes = kSnapshotBurstBytes;
     std::size_t subscriptions_threshold = model::kSubscriptionsThreshold;
     std::size_t index_slice_rows = kIndexSliceRows;
+    std::size_t heartbeats_per_second = kHeartbeatsPerSecond;
   };
 
   // What heartbeats tell, and who hears that a subscriber's side ended its stream (it may be gone).
@@ -58,6 +61,7 @@ class WatchHub {
     std::function<std::uint64_t()> applied_index;
     std::function<Duration()> leader_contact;
     std::function<void(const std::string& node_id)> on_stream_end = nullptr;
+    std::function<model::ServerNotice()> notice = nullptr;  // all but the heartbeat interval; null: none are sent
   };
 
   WatchHub(net::Loop& loop, Source source, MetricRegistry* metrics = nullptr);
@@ -70,6 +74,9 @@ class WatchHub {
 
   // Keeps the current catalog in `slot` for the agent in this process, which then needs no rows.
   void share_with(std::shared_ptr<Monitor<model::Catalog>> slot);
+
+  // Sets Source::notice. Before the first subscription.
+  void set_notice_source(std::function<model::ServerNotice()> notice) { source_.notice = std::move(notice); }
 
   // The whole catalog was replaced: every stream ends (Unavailable) and its agent subscribes again.
   void on_loaded(const model::Catalog& catalog);
@@ -105,6 +112,9 @@ class WatchHub {
   [[nodiscard]] net::SharedBytes heartbeat(Feed feed, std::uint64_t index) const;
   void on_timer();
   void send_heartbeats(bool to_partial);
+  [[nodiscard]] model::WatchMessage heartbeat_message(Feed feed, std::uint64_t index) const;
+  void refresh_notice();
+  void notify_members(const model::ChangeSet& changes);
   void set_catalog(const model::Catalog& catalog);
   void update_mode();
   void deliver(const TopicRouter::Deliveries& deliveries);
@@ -142,6 +152,8 @@ class WatchHub {
   std::map<StreamId, model::WatchRequest> deferred_;  // until the address index is complete
   std::size_t burst_bytes_ = 0;
   std::shared_ptr<Monitor<model::Catalog>> shared_;
+  std::optional<model::ServerNotice> notice_;
+  std::multimap<std::string, StreamId, std::less<>> by_node_;
   Gauge streams_;
   Counter cut_off_;
   net::Timer timer_;
