@@ -83,6 +83,8 @@ void ContainerPart::follow_client_ip(const agent::AgentView& view) {
 // Callers find a pod only in the catalog. One without ports needs just its certificate, which the agent has
 // if it runs another instance of the service.
 void ContainerPart::follow_catalog(const agent::AgentView& view) {
+  const std::pair inputs(view.local.definition_revision(), view.catalog.table_hash(model::kTableInstances));
+  if (std::exchange(listed_inputs_, inputs) == inputs) return;
   std::map<std::string_view, std::string_view> listed;  // the service by ID
   for (const model::ServiceInstance* row : view.catalog.instances_on(view.local.node().id.text()))
     listed[row->id] = row->name;

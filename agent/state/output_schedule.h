@@ -1,9 +1,9 @@
 // Decides when to write a check whose output has changed but whose status has not. No I/O; the agent loop.
 //
 // Every write goes to each host that holds the service, so a fixed interval would cost the square of the
-// cluster's size. Both waits therefore grow: that between a host's rounds with the number of nodes, and that of
-// one check with the number of hosts that are known to receive it. The cluster's rate of such writes is then
-// constant. A wait that has grown is random, between a half and one and a half of its nominal length.
+// cluster's size. Both waits therefore grow: that between a host's rounds with the number of nodes, and that
+// of one check with an estimate of the hosts that receive it. The cluster's rate of such writes is
+// then constant. A wait that has grown is random, between a half and one and a half of its nominal length.
 #pragma once
 
 #include <map>

@@ -5,6 +5,7 @@
 // check nor a deployment. Further changes share one budget. Registrations have a separate one.
 #pragma once
 
+#include <cstddef>
 #include <map>
 #include <string>
 
@@ -24,13 +25,16 @@ inline constexpr Duration kCheckChangeRefill = minutes(1);
 inline constexpr int kStatusRoundBurst = 100;
 inline constexpr Duration kStatusRoundPause = milliseconds(500);
 // Rounds that change or remove registrations. A new instance never waits: kLocalServicesMax bounds those.
+// The pause is shorter, and the burst longer, in a small cluster, where a write reaches few hosts.
 inline constexpr int kRegistrationRoundBurst = 1000;
 inline constexpr Duration kRegistrationRoundPause = milliseconds(200);
+inline constexpr Duration kRegistrationRoundPauseMin = milliseconds(20);
+inline constexpr Duration kRegistrationPausePerNode = milliseconds(2);
 
 class SyncBudget {
  public:
   // Pays for the round and returns `now`, or returns the later time at which the budget allows it.
-  [[nodiscard]] MonoTime admit(MonoTime now, const SyncPlan& plan);
+  [[nodiscard]] MonoTime admit(MonoTime now, const SyncPlan& plan, std::size_t node_count);
   void forget(const std::string& check_id) { checks_.erase(check_id); }
 
  private:
