@@ -1,10 +1,12 @@
 // What the watch stream has reported besides the catalog. A value; any thread.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 
 #include "model/rpc/protocol.h"
+#include "net/rpc/rpc.h"
 
 namespace mesh::agent {
 
@@ -14,5 +16,21 @@ struct WatchNews {
   std::uint64_t member_revision = 0;
   std::uint64_t index = 0;  // of the agent's catalog
 };
+
+inline constexpr Duration kHeartbeatDelayMax = seconds(1);  // a later one causes a ping
+inline constexpr Duration kIdleServerPingInterval = minutes(1);
+
+// A server that slows its heartbeats has many agents, so they ping it less often too. This is for the channel
+// that carries the watch stream.
+[[nodiscard]] constexpr net::RpcPingIntervals watch_channel_pings(Duration heartbeat_interval) {
+  if (heartbeat_interval <= model::kWatchHeartbeatMin) return {};
+  return {.in_use = std::min(heartbeat_interval, model::kWatchHeartbeatMax) + kHeartbeatDelayMax};
+}
+
+// For the API's channel. A blocking query may guard a lock, so pings are unchanged while a call is open.
+[[nodiscard]] constexpr net::RpcPingIntervals api_channel_pings(Duration heartbeat_interval) {
+  if (heartbeat_interval <= model::kWatchHeartbeatMin) return {};
+  return {.idle = kIdleServerPingInterval};
+}
 
 }  // namespace mesh::agent

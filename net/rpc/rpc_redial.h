@@ -32,10 +32,9 @@ struct RpcRedialOptions {
   std::size_t draining_max = 4;              // such connections; more: the oldest is closed
   RpcHttp2ChannelOptions channel = {};
   // Each channel has a random home among the servers. If it is connected elsewhere, it returns after half of this to all of
-  // it, provided that `is_fit` accepts the home's response to an empty `probe` call. Zero: it stays.
+  // it, provided that an empty `probe` call succeeds there. Open calls finish where they are. Zero: it stays.
   Duration return_after{};
   RpcMethod probe{};
-  bool (*is_fit)(ByteView response) = nullptr;
 };
 
 struct RpcLinkState {

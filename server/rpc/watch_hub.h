@@ -112,6 +112,8 @@ class WatchHub {
   [[nodiscard]] net::SharedBytes heartbeat(Feed feed, std::uint64_t index) const;
   void on_timer();
   void send_heartbeats(bool to_partial);
+  void send_due_heartbeats();
+  void arm_timer();
   [[nodiscard]] model::WatchMessage heartbeat_message(Feed feed, std::uint64_t index) const;
   void refresh_notice();
   void notify_members(const model::ChangeSet& changes);
@@ -153,6 +155,7 @@ class WatchHub {
   std::size_t burst_bytes_ = 0;
   std::shared_ptr<Monitor<model::Catalog>> shared_;
   std::optional<model::ServerNotice> notice_;
+  MonoTime started_ = loop_.now();  // heartbeats are due at whole ticks after it
   std::multimap<std::string, StreamId, std::less<>> by_node_;
   Gauge streams_;
   Counter cut_off_;
