@@ -20,4 +20,6 @@ Duration read(clockid_t clock) {
 MonoTime mono_now() { return MonoTime(read(CLOCK_MONOTONIC)); }
 WallTime wall_now() { return WallTime(read(CLOCK_REALTIME)); }
 
+Duration thread_cpu_time() { return read(CLOCK_THREAD_CPUTIME_ID); }
+
 }  // namespace mesh

@@ -7,5 +7,6 @@ namespace mesh {
 
 [[nodiscard]] MonoTime mono_now();  // CLOCK_MONOTONIC
 [[nodiscard]] WallTime wall_now();  // CLOCK_REALTIME
+[[nodiscard]] Duration thread_cpu_time();  // of the calling thread, for measurements
 
 }  // namespace mesh

@@ -2,14 +2,10 @@
 
 #include <vector>
 
-#include "base/text/time_text.h"
-#include "agent/proxy/transport/peer.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "base/mailbox.h"
-#include "model/identity/spiffe.h"
 #include "net/address.h"
-#include "server/membership/expired_servers.h"
 
 namespace mesh::daemon {
 namespace {
@@ -28,47 +24,27 @@ Status ServerPart::open(server::ServerOptions options, UniqueFunction<void(const
 
 Status ServerPart::listen(const model::Config& config, const agent::NodeRecord& record, net::HandshakePool& pool) {
   MESH_TRY(bind, net::IpAddress::parse(config.bind).context("bind"));
-  const model::ClusterName cluster{agent::trust_domain_of(record), record.datacenter};
-  net::RpcTlsListenerOptions options;
-  options.tls = [this, cluster] { return tls_options(cluster); };
-  options.peer_of = [this, cluster](const net::CertificateInfo* certificate) {
-    Result<net::RpcPeer> peer = server::peer_of(cluster, certificate);
-    if (peer.ok() && certificate != nullptr) server_->expired_servers().on_connected(*peer, *certificate);
-    return peer;
-  };
-  options.rpc.metrics = &metrics_;
   const net::Endpoint at(bind, static_cast<std::uint16_t>(config.ports.rpc));
-  MESH_TRY(port, net::RpcTlsListener::listen(loop(), at, pool, server_->rpc(), std::move(options))
-                     .context("while opening server RPC (ports.rpc, --rpc-port)"));
+  RpcPort::Parts parts{*server_, *local_, pool, server_handshakes(), metrics_, {agent::trust_domain_of(record), record.datacenter}};
+  MESH_TRY(port, RpcPort::open(std::move(parts), at).context("while opening server RPC (ports.rpc, --rpc-port)"));
   port_ = std::move(port);
   return {};
 }
 
-// A caller without a certificate may join or query a witness, nothing else: server/rpc/authorize.h.
-net::TlsServerOptions ServerPart::tls_options(const model::ClusterName& cluster) const {
-  net::TlsServerOptions options;
-  options.trust = trust_;
-  options.client_certificate = net::ClientCertificate::Optional;
-  options.select = [identity = identity_, name = model::server_sni(cluster.datacenter, cluster.trust_domain)](
-                       std::string_view asked) { return asked == name ? identity : nullptr; };
-  options.accepts_expired = server_->expired_servers().accepted();
-  // Servers need each other to replace certificates that are dated in the future. Their keys are pinned.
-  options.verify_checks_start = true;
-  options.verify = [cluster](const net::CertificateInfo& peer) -> Status {
-    MESH_TRY(who, server::peer_of(cluster, &peer));
-    if (who.kind == net::RpcPeer::Kind::Server || peer.not_before <= wall_now()) return {};
-    return error(Code::Unauthenticated, "it is not valid yet (not before {}): check the clocks", format_time(peer.not_before)).because(ErrorCause::CertificateNotYetValid);
-  };
-  return options;
+net::HandshakePool& ServerPart::server_handshakes() {
+  if (!server_handshakes_) server_handshakes_.emplace(net::HandshakePoolOptions{.threads = 1, .thread_name = "raft-tls"});
+  return *server_handshakes_;
+}
+
+void ServerPart::start() {
+  if (port_ != nullptr) port_->start();
+  thread_.start();
 }
 
 void ServerPart::set_identities(const proxy::Identities& identities) {
   loop().post([this, node = identities.node, trust = identities.trust] {
-    identity_ = node;
-    trust_ = trust;
     server_->set_identity(node, trust);
-    if (port_ == nullptr || trust == nullptr) return;
-    port_->end_if([&](const net::RpcPeer& peer) { return !peer.root_key_hash.empty() && !proxy::has_root(*trust, peer.root_key_hash); });
+    if (port_ != nullptr) port_->set_identity(node, trust);
   });
 }
 

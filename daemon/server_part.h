@@ -12,12 +12,11 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "daemon/process/loop_thread.h"
+#include "daemon/rpc_port.h"
 #include "federation/inbound_control.h"
 #include "model/config/config.h"
 #include "net/rpc/rpc.h"
 #include "net/rpc/rpc_local.h"
-#include "net/rpc/rpc_tls.h"
-#include "server/rpc/peer.h"
 #include "server/server.h"
 
 namespace mesh::daemon {
@@ -34,13 +33,15 @@ class ServerPart {
   Status open(server::ServerOptions options, UniqueFunction<void(const Error&)> on_fatal);
   // Opens the RPC port for other hosts. REQUIRES open(), before start(). Errors: RpcTlsListener::listen's.
   Status listen(const model::Config& config, const agent::NodeRecord& record, net::HandshakePool& pool);
+  // For connections between servers, in both directions.
+  [[nodiscard]] net::HandshakePool& server_handshakes();
   // Under which certificate the RPC port serves, and other servers are dialled, from now on. Any thread, between open() and
   // stop().
   void set_identities(const proxy::Identities& identities);
   // What gossip tells; from the first call on the server judges its nodes' health. Any thread.
   void gossip_started();
   void on_member(const gossip::MemberEvent& event);
-  void start() { thread_.start(); }
+  void start();
   // Hands leadership over, cancels what waits, makes the tables durable, ends the thread; gives up waiting after some seconds.
   void stop();
 
@@ -55,16 +56,13 @@ class ServerPart {
   [[nodiscard]] std::shared_ptr<const Monitor<model::Catalog>> shared_catalog() const { return catalog_; }
 
  private:
-  [[nodiscard]] net::TlsServerOptions tls_options(const model::ClusterName& cluster) const;
-
   MetricRegistry& metrics_;
   std::shared_ptr<Monitor<model::Catalog>> catalog_ = std::make_shared<Monitor<model::Catalog>>();
+  std::optional<net::HandshakePool> server_handshakes_;
   LoopThread thread_;
   std::unique_ptr<server::Server> server_;
   std::unique_ptr<net::LocalRpcListener> local_;
-  std::unique_ptr<net::RpcTlsListener> port_;
-  std::shared_ptr<const net::TlsIdentity> identity_;  // of the raft loop, as trust_
-  std::shared_ptr<const net::TrustBundle> trust_;
+  std::unique_ptr<RpcPort> port_;
 };
 
 }  // namespace mesh::daemon

@@ -65,9 +65,9 @@ void PendingStream::finish(const Error& why) {
   if (const auto stream = take()) stream->end(why);
 }
 
-RpcService::RpcService(net::RpcServer& server, const StateMachine& machine, const RaftHost& host,
-                       LeaderCalls& calls)
-    : server_(server), machine_(machine), host_(host), calls_(calls) {
+RpcService::RpcService(net::RpcServer& server, StateSource& source, LeaderCalls* calls)
+    : server_(server), source_(source), calls_(calls) {
+  if (calls_ == nullptr) return;
   add<model::ForwardRequest>({model::kForwardPath, Wish::Forward, retry_unsafe, any_server()}, this,
                              &RpcService::forward);
 }
@@ -119,29 +119,31 @@ void RpcService::add_erased(const Method& method, RequestFactory factory, Invoke
 void RpcService::admit(Freshness freshness, MonoTime deadline,
                        const std::function<Status(const State&)>& check,
                        UniqueFunction<void(const Status&)> then) {
-  if (freshness == Freshness::Local) return then(check(machine_.state()));
+  source_.catch_up();
+  if (freshness == Freshness::Local) return then(check(source_.state()));
   std::optional<Error> denial;  // stands if this server cannot catch up
   if (freshness == Freshness::Recheck) {
+    const RaftStatus status = source_.status();
     const Status allowed =
-        host_.core().state_lost()
+        status.state_lost
             ? error(Code::Unavailable, "this server's state is corrupt and is being replaced")
-            : check(machine_.state());
-    if (host_.serves() || (allowed.ok() && !host_.far_behind())) return then(allowed);
-    if (!host_.far_behind()) denial = allowed.error();
+            : check(source_.state());
+    if (status.serves || (allowed.ok() && !status.far_behind)) return then(allowed);
+    if (!status.far_behind) denial = allowed.error();
   }
-  calls_.read(model::ReadMode::Default, deadline,
-              [this, check, denial, then = std::move(then)](const Result<raft::Index>& index) mutable {
-                then(index.ok() ? check(machine_.state()) : Status(denial.value_or(index.error())));
-              });
+  source_.read(model::ReadMode::Default, deadline,
+               [this, check, denial, then = std::move(then)](const Result<raft::Index>& index) mutable {
+                 then(index.ok() ? check(source_.state()) : Status(denial.value_or(index.error())));
+               });
 }
 
 void RpcService::forward(Request<model::ForwardRequest>& request, net::RpcReply reply) {
   model::ForwardRequest& inner = request.message;
   if (inner.path == model::kForwardPath)
     return reply.finish(error(Code::Invalid, "a request cannot be forwarded twice"));
-  calls_.answer_forwarded(inner.path,
-                          {caller_in(inner, request.peer.id), std::move(inner.body), request.deadline},
-                          std::move(reply));
+  calls_->answer_forwarded(inner.path,
+                           {caller_in(inner, request.peer.id), std::move(inner.body), request.deadline},
+                           std::move(reply));
 }
 
 }  // namespace mesh::server

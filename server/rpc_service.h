@@ -2,7 +2,7 @@
 // it, checks the permission and then calls the handler. Its only method of its own is Forward, which carries
 // a request from a follower to the leader.
 //
-// Thread: the raft loop. The RpcServer must not be used after this object or any service is destroyed.
+// Thread: the loop of its StateSource. The RpcServer must not be used after this object or any service is destroyed.
 #pragma once
 
 #include <memory>
@@ -11,6 +11,7 @@
 #include "server/fsm/state_machine.h"
 #include "server/rpc/leader_calls.h"
 #include "server/rpc/method.h"
+#include "server/rpc/state_source.h"
 
 namespace mesh::server {
 
@@ -28,12 +29,13 @@ class PendingStream {
 
 class RpcService {
  public:
-  RpcService(net::RpcServer& server, const StateMachine& machine, const RaftHost& host, LeaderCalls& calls);
+  // Only the raft loop has `calls`, which leader() requires.
+  RpcService(net::RpcServer& server, StateSource& source, LeaderCalls* calls = nullptr);
   RpcService(const RpcService&) = delete;
   RpcService& operator=(const RpcService&) = delete;
 
   [[nodiscard]] Destination& any_server() { return any_server_; }
-  [[nodiscard]] Destination& leader() { return calls_; }
+  [[nodiscard]] Destination& leader() { return *calls_; }
 
   // `handler` is a member function of `service` with one of these signatures:
   //   Result<Response> (Request<M>&), or Status for an empty response
@@ -80,9 +82,8 @@ class RpcService {
   void forward(Request<model::ForwardRequest>& request, net::RpcReply reply);
 
   net::RpcServer& server_;
-  const StateMachine& machine_;
-  const RaftHost& host_;
-  LeaderCalls& calls_;
+  StateSource& source_;
+  LeaderCalls* calls_;
   AnyServer any_server_;
 };
 

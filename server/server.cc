@@ -24,7 +24,9 @@
 #include "server/auth/token_secret_service.h"
 #include "server/ca/ca_service.h"
 #include "server/ca/jwt_service.h"
+#include "server/consensus/loop_metrics.h"
 #include "server/forwarding/forward_service.h"
+#include "server/frontend/state_feed.h"
 #include "server/forwarding/policy_read_service.h"
 #include "server/kv/session_service.h"
 #include "server/membership/expired_servers.h"
@@ -132,12 +134,14 @@ void Server::make_services(const ServerOptions& options) {
   metrics_ = options.metrics;
   calls_.emplace(LeaderCalls::Parts{loop_, *host_, transport_, metrics_, options.hold_max});
   clock_.emplace(ClusterClock::Parts{loop_, *host_, machine_, transport_});
-  dispatch_.emplace(rpc_, machine_, *host_, *calls_);
+  source_.emplace(machine_, *host_, *calls_);
+  dispatch_.emplace(rpc_, *source_, &*calls_);
+  if (metrics_ != nullptr) loop_metrics_ = std::make_unique<LoopMetrics>(loop_, *metrics_);
   transport_.serve(rpc_);
   machine_.set_observer(this);
-  auto& reads = add_service<ReadService>([this](const std::string& node_id) {
-    if (on_stream_end_) on_stream_end_(node_id);
-  });
+  auto& reads = static_cast<ReadService&>(install(std::make_unique<ReadService>(
+      loop_, *source_, metrics_, [this](const std::string& node_id) { on_stream_end(node_id); })));
+  watches_ = &reads.watches();
   reads.watches().share_with(options.shared_catalog);
   auto& membership = add_service<MembershipDuty>(options.membership, options.keeps_membership);
   add_service<WriteService>(options.kv_bytes_max, reads.watches(), membership);
@@ -185,6 +189,15 @@ Service& Server::install(std::unique_ptr<Service> service) {
   service->on_loaded();
   if (host_->is_leader()) service->on_role();
   return *services_.emplace_back(std::move(service));
+}
+
+StateFeed& Server::start_feed(std::shared_ptr<FeedQueue> queue) {
+  auto owned = std::make_unique<StateFeed>(service_parts(), std::move(queue));
+  StateFeed& feed = *owned;
+  services_.insert(services_.begin(), std::move(owned));
+  feed.on_loaded();
+  watches_->delegate([&feed](std::uint64_t index) { feed.announce(index); });
+  return feed;
 }
 
 Server::~Server() {

@@ -43,6 +43,10 @@ namespace mesh::server {
 class ExpiredServers;
 class PeeringService;
 class ProblemService;
+class LoopMetrics;
+class StateFeed;
+class WatchHub;
+struct FeedQueue;
 
 struct ServerOptions {
   std::string data_dir;
@@ -77,6 +81,7 @@ class Server final : private RaftHostObserver, private StateObserver {
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
 
+  [[nodiscard]] net::Loop& loop() const { return loop_; }
   [[nodiscard]] net::RpcServer& rpc() { return rpc_; }
   [[nodiscard]] const ServerIdentity& identity() const { return identity_; }
   [[nodiscard]] const RaftHost& host() const { return *host_; }
@@ -93,6 +98,9 @@ class Server final : private RaftHostObserver, private StateObserver {
     return static_cast<S&>(install(std::make_unique<S>(service_parts(), std::forward<Args>(args)...)));
   }
 
+  // From now on a Frontend serves the remote agents, and gets the state through `queue`. Once, before the loop runs.
+  [[nodiscard]] StateFeed& start_feed(std::shared_ptr<FeedQueue> queue);
+
   // Who we are to other servers, and whom we believe, from now on; nothing is dialled before. `identity` may be null.
   void set_identity(std::shared_ptr<const net::TlsIdentity> identity, std::shared_ptr<const net::TrustBundle> trust);
 
@@ -104,6 +112,9 @@ class Server final : private RaftHostObserver, private StateObserver {
   void on_member(const gossip::MemberEvent& event);
   // fn hears which agents' watch streams end by themselves: a sign, sooner than any probe, that the agent is gone.
   void set_on_stream_end(UniqueFunction<void(const std::string& node_id)> fn) { on_stream_end_ = std::move(fn); }
+  void on_stream_end(const std::string& node_id) {
+    if (on_stream_end_) on_stream_end_(node_id);
+  }
 
   // fn hears that the cluster was recovered without this server (server_left_behind): it should end.
   void set_on_left_behind(UniqueFunction<void(const Error&)> fn) { on_left_behind_ = std::move(fn); }
@@ -165,9 +176,12 @@ class Server final : private RaftHostObserver, private StateObserver {
   std::unique_ptr<Ca> ca_;
   MetricRegistry* metrics_ = nullptr;
   std::optional<LeaderCalls> calls_;
+  std::optional<RaftSource> source_;
   std::optional<RpcService> dispatch_;
+  std::unique_ptr<LoopMetrics> loop_metrics_;
   std::optional<ClusterClock> clock_;
   std::vector<std::unique_ptr<Service>> services_;
+  WatchHub* watches_ = nullptr;        // in services_
   ClusterService* cluster_ = nullptr;  // in services_
   HealthDuty* health_ = nullptr;       // in services_
   PeeringService* peering_ = nullptr;  // in services_

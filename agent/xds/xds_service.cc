@@ -1,7 +1,6 @@
 #include "agent/xds/xds_service.h"
 
 #include <algorithm>
-#include <ctime>
 #include <map>
 #include <set>
 #include <utility>
@@ -10,20 +9,12 @@
 #include "agent/proxy/balancing/service_loader.h"
 #include "agent/xds/cpu_budget.h"
 #include "agent/xds/session.h"
+#include "base/clock.h"
 #include "base/telemetry/log.h"
 #include "net/loop/loop.h"
 #include "net/loop/timer.h"
 
 namespace mesh::agent::xds {
-namespace {
-
-Duration thread_cpu_time() {
-  timespec time{};
-  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
-  return seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
-}
-
-}  // namespace
 
 class Stream;
 

@@ -28,7 +28,7 @@ Status open_server(NodeProcess& node, ServerPart& server) {
   options.data_dir = node.config().data_dir;
   options.rpc_address = rpc_address(node.config());
   options.seed = node.fork_rng().next();
-  options.pool = &node.pool();
+  options.pool = &server.server_handshakes();
   options.trust_domain = agent::trust_domain_of(node.record());
   options.metrics = &node.process().metrics();
   options.lease_reads = node.config().lease_reads;

@@ -264,6 +264,7 @@ void Loop::before_wait() {
     uv_idle_start(&handles_->busy, [](uv_idle_t*) {});
   else
     uv_idle_stop(&handles_->busy);
+  for (UniqueFunction<void()>* hook : turn_hooks_) (*hook)();
   turn_began_ = {};  // with what the loop is about to wait for
 }
 

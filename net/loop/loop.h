@@ -125,6 +125,7 @@ class Loop {
   }
 
  private:
+  friend class TurnHook;
   struct Handles;
   struct Unopened {};
 
@@ -145,6 +146,7 @@ class Loop {
   LoopRef ref_;
   std::vector<UniqueFunction<void()>> deferred_;
   std::vector<UniqueFunction<void()>> after_sends_;
+  std::vector<UniqueFunction<void()>*> turn_hooks_;
   UniqueFunction<bool()>* until_ = nullptr;  // inside run_until
   std::unique_ptr<char[]> read_buffer_;
   std::unique_ptr<SendBatch> send_batch_;

@@ -47,6 +47,13 @@ RpcServer::Shape RpcServer::shape(std::string_view path) const {
   return streams_.contains(path) ? Shape::Stream : Shape::None;
 }
 
+std::vector<std::string_view> RpcServer::paths() const {
+  std::vector<std::string_view> all;
+  for (const auto& [path, handler] : unary_) all.emplace_back(path);
+  for (const auto& [path, handler] : streams_) all.emplace_back(path);
+  return all;
+}
+
 void RpcServer::dispatch(std::string_view path, RpcRequest request, std::unique_ptr<RpcReplySink> sink) {
   const auto found = unary_.find(path);
   if (found == unary_.end()) return sink->finish(error(Code::Unsupported, "this server has no method {}", path));

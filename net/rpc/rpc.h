@@ -18,6 +18,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/bytes.h"
 #include "base/function.h"
@@ -222,6 +223,7 @@ class RpcServer {
   // For transports. An unknown method is answered with Unsupported.
   enum class Shape : std::uint8_t { None, Unary, Stream };
   [[nodiscard]] Shape shape(std::string_view path) const;
+  [[nodiscard]] std::vector<std::string_view> paths() const;  // valid for as long as this object
   void dispatch(std::string_view path, RpcRequest request, std::unique_ptr<RpcReplySink> sink);
   void dispatch_stream(std::string_view path, RpcRequest request, std::unique_ptr<RpcStreamSink> sink);
 

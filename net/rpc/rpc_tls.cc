@@ -99,14 +99,15 @@ void RpcTlsListener::Core::accepted(std::unique_ptr<Stream> stream) {
   const IpAddress from = stream->remote().is_unix() ? IpAddress() : stream->remote().address().ip;
   TlsServerOptions tls = options.tls();
   if (tls.trust == nullptr) return metrics.refused("not_ready");
-  if (handshakes.size() >= options.handshakes_max) return metrics.refused("handshakes_max");
+  HandshakePool* const reserved = options.reserved_pool ? options.reserved_pool(from) : nullptr;
+  if (reserved == nullptr && handshakes.size() >= options.handshakes_max) return metrics.refused("handshakes_max");
   std::size_t& count = by_address[from];
   if (count >= options.handshakes_per_address_max) return metrics.refused("handshakes_per_address_max");
   ++count;
   tls.deadline = loop.now() + options.handshake_time_max;
   tls.alpn = kAlpn;
   const auto which = handshakes.insert(handshakes.end(), nullptr);
-  *which = std::make_unique<TlsHandshake>(pool, std::move(stream), std::move(tls),
+  *which = std::make_unique<TlsHandshake>(reserved != nullptr ? *reserved : pool, std::move(stream), std::move(tls),
                                           [this, which, from](Result<std::unique_ptr<TlsStream>> done) {
                                             shaken(which, from, std::move(done));
                                           });
@@ -132,6 +133,7 @@ void RpcTlsListener::Core::shaken(Handshakes::iterator which, const IpAddress& f
     peer->key_hash = shown->key_hash;
     peer->root_key_hash = (*stream)->peer_root_key_hash();
   }
+  if (options.divert && options.divert(*peer, **stream)) return;
   rpc.adopt(std::move(*stream), std::move(*peer));
 }
 

@@ -45,6 +45,10 @@ struct RpcTlsListenerOptions {
   std::size_t handshakes_per_address_max = 64;  // of them from one address
   Duration handshake_time_max = seconds(5);
   RpcHttp2ListenerOptions rpc = {};
+  // If this returns a pool for an address, its handshakes use that pool and are exempt from handshakes_max.
+  std::function<HandshakePool*(const IpAddress&)> reserved_pool{};
+  // Called for each authenticated connection. True: it has taken the connection with hand_over().
+  std::function<bool(const RpcPeer&, TlsStream&)> divert{};
 };
 
 class RpcTlsListener {

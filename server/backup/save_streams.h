@@ -1,6 +1,6 @@
 // SaveStreams: the whole state to those who may save it, as fast as each stream drains, while writes go on.
 //
-// Thread: the raft loop. It owns the streams; the loop outlives it; destroying it ends them all. Limits: kSavesMax at a time. Each
+// Thread: its loop. It owns the streams; the loop outlives it; destroying it ends them all. Limits: kSavesMax at a time. Each
 // keeps its version of the state in memory, so one whose client takes nothing for kStalledMax is ended.
 #pragma once
 

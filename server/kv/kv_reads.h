@@ -1,7 +1,7 @@
 // KvReads: answers reads of the key-value store and of sessions, and holds the blocking ones until what they ask for changes.
 // A write wakes exactly the reads of that key or of a prefix of it; a session that comes or goes, those of sessions.
 //
-// Thread: the raft loop. The reply of a caller that gives up is dropped. Limit: kWaitingMax blocking reads;
+// Thread: its loop. The reply of a caller that gives up is dropped. Limit: kWaitingMax blocking reads;
 // more are refused with Overloaded. A wait is at most kWaitMax. An answer above net::kRpcMessageBytesMax is refused with
 // Invalid before anything of it is copied.
 //

@@ -15,10 +15,6 @@ constexpr Duration kLeaderSilenceMax = seconds(2);
 constexpr Duration kContactCheckInterval = seconds(1);
 constexpr Duration kAgentAheadCheckTime = seconds(1);  // the agent may find a better server meanwhile
 
-std::uint64_t served_index(const ServiceParts& parts) {
-  return std::max(parts.host.core().applied().value(), parts.state().catalog().index());
-}
-
 // Any member may send a read. KvReads checks the token for each key.
 Result<Caller> authorize_kv_read(const State& state, const AnyRequest& request) {
   return authorized(state, request.peer, {}, Wish::ReadCatalog);
@@ -26,20 +22,22 @@ Result<Caller> authorize_kv_read(const State& state, const AnyRequest& request) 
 
 }  // namespace
 
-ReadService::ReadService(ServiceParts parts, std::function<void(const std::string& node_id)> on_stream_end)
-    : parts_(std::move(parts)),
-      watches_(parts_.loop,
-               {[this] { return served_index(parts_); }, [this] { return parts_.host.state_age(); },
+ReadService::ReadService(net::Loop& loop, StateSource& source, MetricRegistry* metrics,
+                         std::function<void(const std::string& node_id)> on_stream_end)
+    : loop_(loop),
+      source_(source),
+      watches_(loop_,
+               {[this] { return source_.status().applied; }, [this] { return source_.status().state_age; },
                 std::move(on_stream_end)},
-               parts_.metrics),
+               metrics),
       kv_reads_(
-          parts_.loop, [this]() -> const State& { return parts_.state(); },
+          loop_, [this]() -> const State& { return source_.state(); },
           [this](model::KvReadResponse& response) {
-            response.known_leader = parts_.host.core().leader() != raft::kNoServer;
-            response.last_contact = parts_.host.leader_contact();
+            response.known_leader = source_.status().leader != raft::kNoServer;
+            response.last_contact = source_.status().leader_contact;
           }),
-      saves_(parts_.loop),
-      contact_timer_(parts_.loop, [this] { check_leader_contact(); }) {}
+      saves_(loop_),
+      contact_timer_(loop_, [this] { check_leader_contact(); }) {}
 
 void ReadService::serve(RpcService& rpc) {
   using enum Freshness;
@@ -63,14 +61,14 @@ void ReadService::barrier(const Request<model::BarrierRequest>& request, net::Rp
     response.index = watches_.changed_at();  // later entries up to *index changed nothing that agents hold
     reply.finish(encode(response));
   };
-  parts_.calls.read(request.message.mode, request.deadline, std::move(respond));
+  source_.read(request.message.mode, request.deadline, std::move(respond));
 }
 
 void ReadService::kv_read(Request<model::KvReadRequest>& request, net::RpcReply reply) {
   request.message.token = std::string(secret_for(request.peer, request.message.token));
   request.message.peering_id = request.caller.peering != nullptr ? request.peer.id : std::string();
   // Released agents repeat a read with its full wait, but keep their first deadline.
-  const Duration left = request.deadline - parts_.loop.now();
+  const Duration left = request.deadline - loop_.now();
   request.message.wait = std::min(request.message.wait, left - left / 16);
   const model::ReadMode mode = request.message.mode;
   auto respond = [this, query = std::move(request.message), node_id = request.peer.id,
@@ -80,24 +78,24 @@ void ReadService::kv_read(Request<model::KvReadRequest>& request, net::RpcReply 
     if (kv_reads_.waiting() != 0 && contact_timer_.deadline() == kNever)
       contact_timer_.start_after(kContactCheckInterval);
   };
-  parts_.calls.read(mode, request.deadline, std::move(respond));
+  source_.read(mode, request.deadline, std::move(respond));
 }
 
 void ReadService::check_leader_contact() {
-  if (parts_.host.leader_contact() > kLeaderSilenceMax) kv_reads_.on_leader_lost();
+  if (source_.status().leader_contact > kLeaderSilenceMax) kv_reads_.on_leader_lost();
   if (kv_reads_.waiting() != 0) contact_timer_.start_after(kContactCheckInterval);
 }
 
 Result<model::HistoryResponse> ReadService::history(const Request<model::HistoryRequest>& request) const {
-  return parts_.state().history().page(request.message);
+  return source_.state().history().page(request.message);
 }
 
 void ReadService::watch(Request<model::WatchRequest>& request, PendingStream pending) {
   if (!request.peer.id.empty()) request.message.node_id = request.peer.id;  // proven, not claimed
   const std::uint64_t known = request.message.known_index;
-  const bool has_leader =
-      parts_.host.core().leader() != raft::kNoServer && parts_.host.leader_contact() <= kLeaderSilenceMax;
-  if (has_leader && known > served_index(parts_)) return reject_agent_ahead(known, std::move(pending));
+  const RaftStatus status = source_.status();
+  const bool has_leader = status.leader != raft::kNoServer && status.leader_contact <= kLeaderSilenceMax;
+  if (has_leader && known > status.applied) return reject_agent_ahead(known, std::move(pending));
   if (auto stream = pending.take()) watches_.subscribe(request.message, std::move(stream));
 }
 
@@ -105,15 +103,15 @@ void ReadService::watch(Request<model::WatchRequest>& request, PendingStream pen
 // after one, this server is not merely lagging: the cluster has lost changes.
 void ReadService::reject_agent_ahead(std::uint64_t known, PendingStream pending) {
   auto reject = [this, known, pending = std::move(pending)](const Result<raft::Index>& index) mutable {
-    if (!index.ok() || known <= std::max(index->value(), served_index(parts_)))
+    if (!index.ok() || known <= std::max(index->value(), source_.status().applied))
       return pending.finish(error(Code::Unavailable, "this server was behind the agent at index {}", known));
     pending.finish(
         error(model::kServersRevertedCode,
               "the servers were reverted to an older copy and lost later changes: they are at index {}, "
               "behind the agent at {}",
-              served_index(parts_), known));
+              source_.status().applied, known));
   };
-  parts_.calls.read(model::ReadMode::Consistent, parts_.loop.now() + kAgentAheadCheckTime, std::move(reject));
+  source_.read(model::ReadMode::Consistent, loop_.now() + kAgentAheadCheckTime, std::move(reject));
 }
 
 void ReadService::save(const Request<model::SaveRequest>& request, PendingStream pending) {
@@ -121,23 +119,23 @@ void ReadService::save(const Request<model::SaveRequest>& request, PendingStream
   auto begin = [this, mode, pending = std::move(pending)](const Result<raft::Index>& index) mutable {
     if (!index.ok()) return pending.finish(index.error());
     model::SaveOpening opening;
-    opening.index = parts_.state().catalog().index();
-    opening.known_leader = parts_.host.core().leader() != raft::kNoServer;
-    if (mode == model::ReadMode::Stale) opening.last_contact = parts_.host.leader_contact();
-    if (auto stream = pending.take()) saves_.begin(parts_.state(), opening, std::move(stream));
+    opening.index = source_.state().catalog().index();
+    opening.known_leader = source_.status().leader != raft::kNoServer;
+    if (mode == model::ReadMode::Stale) opening.last_contact = source_.status().leader_contact;
+    if (auto stream = pending.take()) saves_.begin(source_.state(), opening, std::move(stream));
   };
-  parts_.calls.read(mode, parts_.loop.now() + kSaveBeginTime, std::move(begin));
+  source_.read(mode, loop_.now() + kSaveBeginTime, std::move(begin));
 }
 
 void ReadService::on_changes(const model::ChangeSet& changes) {
-  watches_.on_changes(changes, parts_.state().catalog());
+  watches_.on_changes(changes, source_.state().catalog());
   kv_reads_.on_changes(changes);
   for (const model::RowChange& row : changes.rows)
-    if (row.table_id == model::kTableMembers && is_removed(parts_.state(), row.key)) watches_.drop(row.key);
+    if (row.table_id == model::kTableMembers && is_removed(source_.state(), row.key)) watches_.drop(row.key);
 }
 
 void ReadService::on_loaded() {
-  watches_.on_loaded(parts_.state().catalog());  // closes all watch streams, so each is authorized again
+  watches_.on_loaded(source_.state().catalog());  // closes all watch streams, so each is authorized again
   kv_reads_.on_loaded();
 }
 

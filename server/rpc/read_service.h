@@ -1,5 +1,8 @@
 // ReadService: Barrier, KvRead, History, Watch and Save. A follower serves them from its own state once it
 // has reached the leader's read index, so blocking queries put no load on the leader.
+//
+// Thread: the loop of its StateSource. The rpc loop has one instance for agents, and the raft loop one for the
+// agent in this process and for siblings.
 #pragma once
 
 #include "server/backup/save_streams.h"
@@ -12,13 +15,16 @@ namespace mesh::server {
 class ReadService final : public Service {
  public:
   // `on_stream_end` is called when an agent closes its watch stream.
-  ReadService(ServiceParts parts, std::function<void(const std::string& node_id)> on_stream_end);
+  ReadService(net::Loop& loop, StateSource& source, MetricRegistry* metrics,
+              std::function<void(const std::string& node_id)> on_stream_end);
 
   void serve(RpcService& rpc) override;
   void on_changes(const model::ChangeSet& changes) override;
   void on_loaded() override;
   void on_state_lost() override;
   [[nodiscard]] WatchHub& watches() { return watches_; }
+  // Whether a request waits for a change of keys, or for an index.
+  [[nodiscard]] bool has_waiters() const { return kv_reads_.waiting() != 0 || watches_.has_waiters(); }
 
  private:
   void barrier(const Request<model::BarrierRequest>& request, net::RpcReply reply);
@@ -29,7 +35,8 @@ class ReadService final : public Service {
   void save(const Request<model::SaveRequest>& request, PendingStream pending);
   void check_leader_contact();
 
-  ServiceParts parts_;
+  net::Loop& loop_;
+  StateSource& source_;
   WatchHub watches_;
   KvReads kv_reads_;
   SaveStreams saves_;

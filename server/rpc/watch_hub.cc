@@ -158,6 +158,7 @@ void WatchHub::set_catalog(const model::Catalog& catalog) {
 
 // Between half the threshold and the threshold, each agent keeps its mode, on whichever server it subscribes.
 void WatchHub::update_mode() {
+  if (delegate_) return;
   const model::Replication setting = catalog_.settings().replication;
   const auto is_on_above = [&](std::size_t count) {
     return setting == model::Replication::Subscriptions || (setting == model::Replication::Auto && catalog_.instance_count() + catalog_.imported_instance_count() > count);
@@ -265,7 +266,14 @@ void WatchHub::on_timer() {
   timer_.start_after(kHeartbeatInterval);
 }
 
+void WatchHub::delegate(std::function<void(std::uint64_t index)> announce) {
+  delegate_ = std::move(announce);
+  limits_.history_bytes = 0;
+  on_loaded(catalog_);
+}
+
 void WatchHub::announce(std::uint64_t index) {
+  if (delegate_) delegate_(index);
   if (announced_ < index) send_heartbeats(false);
 }
 
@@ -327,7 +335,7 @@ void WatchHub::subscribe(const model::WatchRequest& request, std::unique_ptr<net
   auto owned = std::make_unique<Subscriber>(*this, request, feed, std::move(stream));
   Subscriber& subscriber = *owned;
   subscribers_.emplace(subscriber.id, std::move(owned));
-  streams_.set(static_cast<double>(subscribers_.size()));
+  streams_.add(1);
   if (feed == Feed::Topics) return (void)send_topics(subscriber, request);
   complete_.insert(subscriber.id);
   if (feed == Feed::Complete && !can_resume(request)) {
@@ -415,7 +423,7 @@ void WatchHub::remove(Subscriber& subscriber) {
   deferred_.erase(subscriber.id);
   if (router_) router_->remove(subscriber.id);
   loop_.destroy_later(std::move(subscribers_.extract(subscriber.id).mapped()));
-  streams_.set(static_cast<double>(subscribers_.size()));
+  streams_.add(-1);
 }
 
 }  // namespace mesh::server

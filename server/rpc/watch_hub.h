@@ -3,7 +3,7 @@
 // drains, from the immutable version of the time of the subscription. In a large cluster, agents that name
 // their topics get only those (topic_router.h).
 //
-// Thread: the raft loop. Ownership: the hub owns the streams; the loop outlives it; destroying it ends all
+// Thread: its loop. Ownership: the hub owns the streams; the loop outlives it; destroying it ends all
 // streams. Limits: kSubscribersMax streams; a subscriber with more than kQueueDeltasMax messages or
 // kQueueBytesMax waiting is cut off and subscribes again; the newest deltas are kept up to kHistoryBytesMax
 // for those who resume.
@@ -93,10 +93,13 @@ class WatchHub {
   // Sees to it that every complete replica is told soon that its catalog is that of `index` or later.
   // Partial replicas ask for the index that they need.
   void announce(std::uint64_t index);
+  // Another hub serves the remote agents, and gets each announcement. This one keeps no history or topics.
+  void delegate(std::function<void(std::uint64_t index)> announce);
 
   // The index of the last change of the catalog: a replica that has reached it lacks nothing so far.
   [[nodiscard]] std::uint64_t changed_at() const { return changed_at_; }
   [[nodiscard]] std::size_t subscribers() const { return subscribers_.size(); }
+  [[nodiscard]] bool has_waiters() const { return !waiting_.empty(); }
 
  private:
   class Subscriber;
@@ -157,6 +160,7 @@ class WatchHub {
   std::optional<model::ServerNotice> notice_;
   MonoTime started_ = loop_.now();  // heartbeats are due at whole ticks after it
   std::multimap<std::string, StreamId, std::less<>> by_node_;
+  std::function<void(std::uint64_t)> delegate_;
   Gauge streams_;
   Counter cut_off_;
   net::Timer timer_;

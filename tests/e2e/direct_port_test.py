@@ -38,7 +38,7 @@ OCCUPY = f"import signal, socket; held = socket.create_server(('', {API_PORT}));
 # Of a server that enables no optional feature. A trailing number is omitted.
 THREADS = {"traffic", "traffic-disk", "flows",
            "meshd-server", "api", "proxy", "mesh-tls", "rpc-tls", "cpu", "blocking", "log", "raft",
-           "raft-log", "raft-tables", "rocksdb:low", "rocksdb:high"}
+           "rpc", "raft-tls", "raft-log", "raft-tables", "rocksdb:low", "rocksdb:high"}
 LISTENERS = {"agent.sock", "main.sock", "8300", "8301", "8303", "8500", "8600"}
 
 

@@ -1,0 +1,114 @@
+#include "server/frontend/state_replica.h"
+
+namespace mesh::server {
+
+StateReplica::StateReplica(net::Loop& loop, net::LoopRef raft_loop)
+    : loop_(loop), raft_loop_(std::move(raft_loop)), turn_end_(loop, [this] { on_turn_end(); }) {
+  queue_->notify = [this, rpc_loop = loop.ref()] { (void)rpc_loop.post([this] { catch_up(); }); };
+}
+
+void StateReplica::connect(StateFeed& feed, ReadService& observer) {
+  feed_ = &feed;
+  observer_ = &observer;
+  catch_up();
+}
+
+RaftStatus StateReplica::status() const {
+  if (!applying_) {
+    queue_->contents.read([this](const FeedQueue::Contents& contents) {
+      if (contents.steps.empty()) status_ = contents.status;
+    });
+  }
+  return status_.as_of(loop_.now());
+}
+
+void StateReplica::catch_up() {
+  if (std::exchange(applying_, true)) return;
+  std::deque<FeedStep> steps;
+  const auto [latest, announced] = queue_->contents.change(
+      [&steps](FeedQueue::Contents& contents) {
+        steps.swap(contents.steps);
+        contents.bytes = 0;
+        contents.notified = false;
+        return std::pair(contents.status, std::exchange(contents.announced, 0));
+      },
+      Monitor<FeedQueue::Contents>::Wake::Nobody);
+  // The observer sees the latest ages, but the index of each step.
+  status_ = latest;
+  const bool merges = steps.size() > kUnmergedStepsMax;
+  while (!steps.empty()) {
+    if (merges && steps.front().kind == FeedStep::Kind::Changed && steps.front().bytes <= kMergedStepBytesMax) {
+      apply(take_merged(steps));
+    } else {
+      apply(std::move(steps.front()));
+      steps.pop_front();
+    }
+  }
+  status_ = latest;
+  if (observed_index_ < latest.raft.applied) {
+    model::ChangeSet none;
+    none.index = observed_index_ = latest.raft.applied;
+    observer_->on_changes(none);
+  }
+  if (announced != 0) observer_->watches().announce(announced);
+  const std::pair role(latest.raft.term, latest.raft.leader);
+  if (std::exchange(observed_role_, role) != role) observer_->on_role();
+  applying_ = false;
+}
+
+// Only the first step of a queue can be of another kind than Changed.
+FeedStep StateReplica::take_merged(std::deque<FeedStep>& steps) const {
+  FeedStep merged;
+  while (!steps.empty() && merged.bytes + steps.front().bytes <= kMergedStepBytesMax) {
+    FeedStep& step = steps.front();
+    merged.bytes += step.bytes;
+    merged.changes.index = step.changes.index;
+    merged.state = std::move(step.state);
+    for (model::RowChange& row : step.changes.rows)
+      if (!model::is_catalog_table(row.table_id)) merged.changes.rows.push_back(std::move(row));
+    steps.pop_front();
+  }
+  for (model::RowChange& row : merged.state.catalog().changes_since(state_.catalog()))
+    merged.changes.rows.push_back(std::move(row));
+  return merged;
+}
+
+void StateReplica::apply(FeedStep step) {
+  state_ = std::move(step.state);
+  if (step.kind == FeedStep::Kind::Lost) return observer_->on_state_lost();
+  if (step.kind == FeedStep::Kind::Loaded) {
+    status_.raft.applied = observed_index_ = state_.catalog().index();
+    return observer_->on_loaded();
+  }
+  status_.raft.applied = observed_index_ = std::max(observed_index_, step.changes.index);
+  observer_->on_changes(step.changes);
+}
+
+// The callbacks stay on this loop, because they own replies.
+void StateReplica::read(model::ReadMode mode, MonoTime deadline, RaftHost::OnIndex on_index) {
+  if (reads_.size() >= LeaderCalls::kCallsMax)
+    return on_index(
+        error(Code::Overloaded, "too many pending reads (limit {}); retry later", LeaderCalls::kCallsMax));
+  queue_->wants_all = true;
+  const std::uint64_t id = ++last_read_;
+  reads_.emplace(id, std::move(on_index));
+  auto on_result = [this, id, rpc_loop = loop_.ref()](Result<raft::Index> index) {
+    (void)rpc_loop.post([this, id, result = std::move(index)]() mutable { finish_read(id, std::move(result)); });
+  };
+  (void)raft_loop_.post([feed = feed_, mode, deadline, on_result = std::move(on_result)]() mutable {
+    feed->read(mode, deadline, std::move(on_result));
+  });
+}
+
+void StateReplica::finish_read(std::uint64_t id, Result<raft::Index> index) {
+  catch_up();
+  reads_.extract(id).mapped()(std::move(index));
+}
+
+void StateReplica::on_turn_end() {
+  const bool waits = !reads_.empty() || observer_->has_waiters();
+  // The awaited index may have been applied before the raft loop saw the flag.
+  if (!queue_->wants_all.exchange(waits) && waits) loop_.post([this] { catch_up(); });
+}
+
+}  // namespace mesh::server

@@ -1,0 +1,51 @@
+// The rpc loop's view of the replicated state. It takes the steps of a StateFeed and shows them to one observer.
+// If many are waiting, it merges them, so that watch streams get fewer and larger deltas.
+//
+// Thread: the rpc loop. Destroy it only after both loops have stopped.
+#pragma once
+
+#include <map>
+
+#include "server/frontend/state_feed.h"
+#include "server/rpc/read_service.h"
+
+namespace mesh::server {
+
+inline constexpr std::size_t kUnmergedStepsMax = 64;
+inline constexpr std::size_t kMergedStepBytesMax = std::size_t{2} << 20;
+
+class StateReplica final : public StateSource {
+ public:
+  StateReplica(net::Loop& loop, net::LoopRef raft_loop);
+
+  [[nodiscard]] const std::shared_ptr<FeedQueue>& queue() const { return queue_; }
+  // Before the loops run. `feed` fills queue(), and is used only on the raft loop.
+  void connect(StateFeed& feed, ReadService& observer);
+
+  void catch_up() override;
+  [[nodiscard]] const State& state() const override { return state_; }
+  [[nodiscard]] RaftStatus status() const override;
+  void read(model::ReadMode mode, MonoTime deadline, RaftHost::OnIndex on_index) override;
+
+ private:
+  [[nodiscard]] FeedStep take_merged(std::deque<FeedStep>& steps) const;
+  void apply(FeedStep step);
+  void finish_read(std::uint64_t id, Result<raft::Index> index);
+  void on_turn_end();
+
+  net::Loop& loop_;
+  net::LoopRef raft_loop_;
+  std::shared_ptr<FeedQueue> queue_ = std::make_shared<FeedQueue>();
+  StateFeed* feed_ = nullptr;
+  ReadService* observer_ = nullptr;
+  State state_;
+  mutable FeedStatus status_;  // never ahead of the steps that the observer has seen
+  std::uint64_t observed_index_ = 0;
+  std::pair<std::uint64_t, raft::ServerId> observed_role_{};  // the term and its leader
+  bool applying_ = false;
+  std::map<std::uint64_t, RaftHost::OnIndex> reads_;
+  std::uint64_t last_read_ = 0;
+  net::TurnHook turn_end_;
+};
+
+}  // namespace mesh::server
