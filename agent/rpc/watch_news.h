@@ -6,6 +6,7 @@
 #include <optional>
 
 #include "model/rpc/protocol.h"
+#include "model/rpc/relay.h"
 #include "net/rpc/rpc.h"
 
 namespace mesh::agent {
@@ -18,7 +19,7 @@ struct WatchNews {
 };
 
 inline constexpr Duration kHeartbeatDelayMax = seconds(1);  // a later one causes a ping
-inline constexpr Duration kIdleServerPingInterval = minutes(1);
+inline constexpr Duration kIdleServerPingInterval = seconds(35);  // the server's own pings come first
 
 // A server that slows its heartbeats has many agents, so they ping it less often too. This is for the channel
 // that carries the watch stream.
@@ -30,7 +31,7 @@ inline constexpr Duration kIdleServerPingInterval = minutes(1);
 // For the API's channel. A blocking query may guard a lock, so pings are unchanged while a call is open.
 [[nodiscard]] constexpr net::RpcPingIntervals api_channel_pings(Duration heartbeat_interval) {
   if (heartbeat_interval <= model::kWatchHeartbeatMin) return {};
-  return {.idle = kIdleServerPingInterval};
+  return {.idle = kIdleServerPingInterval, .standing = {model::kRelayListenPath}};
 }
 
 }  // namespace mesh::agent

@@ -90,6 +90,7 @@ class RpcStream {
 struct RpcPingIntervals {
   Duration in_use{};  // while a call or stream is open
   Duration idle{};
+  RpcMethod standing{};  // a stream of this method alone leaves the connection idle
 };
 
 class RpcChannel {
