@@ -33,7 +33,9 @@ Result<std::unique_ptr<RpcPort>> RpcPort::open(Parts parts, const net::Endpoint&
   options.reserved_pool = [self](const net::IpAddress& from) {
     return self->is_server_address(from) ? &self->parts_.server_handshakes : nullptr;
   };
-  options.divert = [self](const net::RpcPeer& peer, net::TlsStream& stream) { return self->divert(peer, stream); };
+  options.divert = [self](const net::RpcPeer& peer, net::TlsStream& stream) {
+    return self->divert(peer, stream);
+  };
   options.rpc.connections_max = kAgentConnectionsMax;
   options.rpc.metrics = &self->parts_.metrics;
   MESH_TRY(listener, net::RpcTlsListener::listen(self->thread_.loop(), at, self->parts_.agent_handshakes,
@@ -86,7 +88,8 @@ bool RpcPort::divert(const net::RpcPeer& peer, net::TlsStream& stream) {
   return true;
 }
 
-void RpcPort::adopt_server(net::RpcPeer peer, const net::CertificateInfo& certificate, net::HandedStream handed) {
+void RpcPort::adopt_server(net::RpcPeer peer, const net::CertificateInfo& certificate,
+                           net::HandedStream handed) {
   if (!handed.socket || (raft_trust_ != nullptr && has_lost_its_root(peer, *raft_trust_))) return;
   auto stream = net::take_over(parts_.server.loop(), std::move(handed));
   if (!stream.ok()) {
@@ -108,10 +111,12 @@ void RpcPort::set_identity(std::shared_ptr<const net::TlsIdentity> identity,
   thread_.loop().post([this, shown = std::move(identity), trust] {
     identity_ = shown;
     trust_ = trust;
-    if (trust != nullptr) agents_->end_if([&](const net::RpcPeer& peer) { return has_lost_its_root(peer, *trust); });
+    if (trust != nullptr)
+      agents_->end_if([&](const net::RpcPeer& peer) { return has_lost_its_root(peer, *trust); });
   });
   raft_trust_ = trust;
-  if (trust != nullptr) servers_.end_if([&](const net::RpcPeer& peer) { return has_lost_its_root(peer, *trust); });
+  if (trust != nullptr)
+    servers_.end_if([&](const net::RpcPeer& peer) { return has_lost_its_root(peer, *trust); });
 }
 
 }  // namespace mesh::daemon

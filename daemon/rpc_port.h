@@ -1,5 +1,5 @@
-// A server's RPC port. The rpc thread accepts connections and serves agents. A connection from another server moves
-// to the raft loop after its handshake, and has separate limits, so that agents cannot crowd it out.
+// A server's RPC port. The rpc thread accepts connections and serves agents. A connection from another server
+// moves to the raft loop after its handshake, and has separate limits, so that agents cannot crowd it out.
 //
 // Thread: the main thread, unless noted. Destroy it after the raft loop has stopped.
 #pragma once

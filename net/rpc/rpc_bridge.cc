@@ -151,7 +151,8 @@ void RpcBridge::pump() {
     const bool is_late =
         next.priority == RpcPriority::Low && loop_.now() - next.since > limits_.low_priority_wait;
     if (is_late || !next.has_room()) {
-      next.fail(is_late ? bridge_overloaded() : error(Code::Overloaded, "the caller is not reading responses"));
+      next.fail(is_late ? bridge_overloaded()
+                        : error(Code::Overloaded, "the caller is not reading responses"));
       remove(next);
       continue;
     }
@@ -174,8 +175,9 @@ void RpcBridge::charge(std::size_t request_bytes) {
     undispatched_ -= dispatched;
     pump();
   });
-  (void)back_.post(
-      [front = loop_.ref(), confirm = std::move(confirm)]() mutable { (void)front.post(std::move(confirm)); });
+  (void)back_.post([front = loop_.ref(), confirm = std::move(confirm)]() mutable {
+    (void)front.post(std::move(confirm));
+  });
 }
 
 void RpcBridge::remove(Exchange& exchange) {

@@ -19,7 +19,8 @@ struct RpcBridgeLimits {
   std::size_t queued_calls = 32'768;                 // of each priority
   std::size_t queued_bytes = std::size_t{64} << 20;  // of each priority
   Duration low_priority_wait = seconds(1);
-  std::size_t window = 64;  // calls that the other loop has not dispatched yet; a large call counts as several
+  std::size_t window =
+      64;  // calls that the other loop has not dispatched yet; a large call counts as several
 };
 
 class RpcBridge {
@@ -30,8 +31,9 @@ class RpcBridge {
   RpcBridge(const RpcBridge&) = delete;
   RpcBridge& operator=(const RpcBridge&) = delete;
 
-  // Adds a handler to `server`, which must not be used after the bridge is destroyed. A call fails with Overloaded
-  // if its queue is full, its caller does not read responses, or it has low priority and has waited too long.
+  // Adds a handler to `server`, which must not be used after the bridge is destroyed. A call fails with
+  // Overloaded if its queue is full, its caller does not read responses, or it has low priority and has
+  // waited too long.
   void serve(RpcServer& server, RpcMethod method, RpcServer::Shape shape, RpcPriority priority);
 
  private:

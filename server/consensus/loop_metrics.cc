@@ -18,9 +18,9 @@ Duration RecentMaximum::add(Duration value, MonoTime now) {
 
 LoopMetrics::LoopMetrics(net::Loop& loop, MetricRegistry& registry)
     : loop_(loop),
-      longest_turn_(registry.gauge(
-          {"meshd_raft_loop_longest_turn_seconds",
-           "CPU time of the longest iteration of the Raft thread's event loop in the last one to two minutes"})),
+      longest_turn_(registry.gauge({"meshd_raft_loop_longest_turn_seconds",
+                                    "CPU time of the longest iteration of the Raft thread's event loop in "
+                                    "the last one to two minutes"})),
       turn_end_(loop, [this] { on_turn_end(); }) {
   registry.counter_function({"meshd_raft_loop_busy_seconds_total", "CPU time of the Raft thread"},
                             [busy = busy_] { return std::chrono::duration<double>(busy->load()).count(); });

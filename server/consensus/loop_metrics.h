@@ -1,4 +1,5 @@
-// Measures the CPU time of each turn of the raft loop. A long turn delays heartbeats and can cause an election.
+// Measures the CPU time of each turn of the raft loop. A long turn delays heartbeats and can cause an
+// election.
 //
 // Thread: the raft loop.
 #pragma once

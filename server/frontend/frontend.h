@@ -1,5 +1,5 @@
-// Serves agents on a loop of their own, so that no number of them can delay Raft. Watches and reads run here, from
-// immutable versions of the state. Every other call waits here for its turn on the raft loop.
+// Serves agents on a loop of their own, so that no number of them can delay Raft. Watches and reads run here,
+// from immutable versions of the state. Every other call waits here for its turn on the raft loop.
 //
 // Thread: the rpc loop. Create it before either loop runs, and destroy it after both have stopped.
 #pragma once

@@ -1,7 +1,7 @@
 // Carries the replicated state from the raft loop to the rpc loop, as immutable versions.
 //
-// A change is queued before its command is acknowledged. Changes of keys alone are skipped unless the rpc loop
-// waits for them, because holding a version makes each key-value write copy its path through the tables.
+// A change is queued before its command is acknowledged. Changes of keys alone are skipped unless the rpc
+// loop waits for them, because holding a version makes each key-value write copy its path through the tables.
 #pragma once
 
 #include <atomic>

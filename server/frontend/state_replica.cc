@@ -37,7 +37,8 @@ void StateReplica::catch_up() {
   status_ = latest;
   const bool merges = steps.size() > kUnmergedStepsMax;
   while (!steps.empty()) {
-    if (merges && steps.front().kind == FeedStep::Kind::Changed && steps.front().bytes <= kMergedStepBytesMax) {
+    if (merges && steps.front().kind == FeedStep::Kind::Changed &&
+        steps.front().bytes <= kMergedStepBytesMax) {
       apply(take_merged(steps));
     } else {
       apply(std::move(steps.front()));
@@ -93,7 +94,8 @@ void StateReplica::read(model::ReadMode mode, MonoTime deadline, RaftHost::OnInd
   const std::uint64_t id = ++last_read_;
   reads_.emplace(id, std::move(on_index));
   auto on_result = [this, id, rpc_loop = loop_.ref()](Result<raft::Index> index) {
-    (void)rpc_loop.post([this, id, result = std::move(index)]() mutable { finish_read(id, std::move(result)); });
+    (void)rpc_loop.post(
+        [this, id, result = std::move(index)]() mutable { finish_read(id, std::move(result)); });
   };
   (void)raft_loop_.post([feed = feed_, mode, deadline, on_result = std::move(on_result)]() mutable {
     feed->read(mode, deadline, std::move(on_result));

@@ -1,5 +1,5 @@
-// The rpc loop's view of the replicated state. It takes the steps of a StateFeed and shows them to one observer.
-// If many are waiting, it merges them, so that watch streams get fewer and larger deltas.
+// The rpc loop's view of the replicated state. It takes the steps of a StateFeed and shows them to one
+// observer. If many are waiting, it merges them, so that watch streams get fewer and larger deltas.
 //
 // Thread: the rpc loop. Destroy it only after both loops have stopped.
 #pragma once

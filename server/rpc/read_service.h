@@ -1,8 +1,8 @@
 // ReadService: Barrier, KvRead, History, Watch and Save. A follower serves them from its own state once it
 // has reached the leader's read index, so blocking queries put no load on the leader.
 //
-// Thread: the loop of its StateSource. The rpc loop has one instance for agents, and the raft loop one for the
-// agent in this process and for siblings.
+// Thread: the loop of its StateSource. The rpc loop has one instance for agents, and the raft loop one for
+// the agent in this process and for siblings.
 #pragma once
 
 #include "server/backup/save_streams.h"

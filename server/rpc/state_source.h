@@ -1,5 +1,5 @@
-// The replicated state and this server's Raft status, as one loop sees them. Code that only reads through this
-// interface can run on the raft loop or on the rpc loop (server/frontend).
+// The replicated state and this server's Raft status, as one loop sees them. Code that only reads through
+// this interface can run on the raft loop or on the rpc loop (server/frontend).
 #pragma once
 
 #include "server/fsm/state_machine.h"
