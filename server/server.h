@@ -90,6 +90,8 @@ class Server final : private RaftHostObserver, private StateObserver {
 
   [[nodiscard]] RpcTransport& transport() { return transport_; }
   [[nodiscard]] ExpiredServers& expired_servers() { return *expired_; }
+  // For WatchHub::Source. The function may be called on any thread.
+  [[nodiscard]] const std::function<model::ServerNotice()>& notice_source() const { return notice_source_; }
 
   // Constructs S(ServiceParts, args...), registers its methods and subscribes it to events. Services are
   // destroyed in reverse order, so a service may refer to earlier ones. Must not be called from an event.
@@ -166,6 +168,7 @@ class Server final : private RaftHostObserver, private StateObserver {
   UniqueFunction<void(const Error&)> on_fatal_;
   UniqueFunction<void(const std::string&)> on_stream_end_;
   UniqueFunction<void(const Error&)> on_left_behind_;
+  std::function<model::ServerNotice()> notice_source_;
   storage::PosixDisk disk_;
   StateMachine machine_;
   std::shared_ptr<const net::TlsIdentity> tls_identity_;
