@@ -29,6 +29,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the disk is too slow for a leader"
           action: "Check meshd_raft_log_write_p99_seconds, and look for other processes that write to the disk."
+      - alert: MeshRaftThreadBusy
+        expr: rate(meshd_raft_loop_busy_seconds_total[5m]) > 0.7 or meshd_raft_loop_longest_turn_seconds > 0.15
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: the Raft thread is close to its limit, which can cause elections"
+          action: "Find the most frequent methods in meshd_rpc_server_calls_total, and reduce those calls or use faster CPUs. More servers do not help."
       - alert: MeshStateDamaged
         expr: meshd_raft_log_damaged == 1 or meshd_raft_state_damaged == 1 or meshd_raft_tables_damaged == 1 or meshd_raft_states_differ > 0
         for: 5m

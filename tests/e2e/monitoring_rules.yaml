@@ -16,6 +16,19 @@ tests:
               summary: "The cluster has no leader, so writes fail"
               action: "Service traffic is not affected. Run `meshctl cluster status` on a server to find the missing servers. Restore a majority, or see `meshctl cluster recover --help`."
   - interval: 1m
+    input_series:  # a is always busy, and b has one long turn
+      - {series: 'meshd_raft_loop_busy_seconds_total{job="meshd",instance="a"}', values: "0+50x20"}
+      - {series: 'meshd_raft_loop_busy_seconds_total{job="meshd",instance="b"}', values: "0+5x20"}
+      - {series: 'meshd_raft_loop_longest_turn_seconds{job="meshd",instance="b"}', values: "0.01x11 0.3x2 0.01x6"}
+    alert_rule_test:
+      - eval_time: 14m
+        alertname: MeshRaftThreadBusy
+        exp_alerts:
+          - exp_labels: {severity: warning, job: meshd, instance: a}
+            exp_annotations:
+              summary: "a: the Raft thread is close to its limit, which can cause elections"
+              action: "Find the most frequent methods in meshd_rpc_server_calls_total, and reduce those calls or use faster CPUs. More servers do not help."
+  - interval: 1m
     input_series:  # both expire in 4 days and 5 minutes; one is renewed
       - {series: 'meshd_certificate_expires_seconds{job="meshd",instance="a",service="web"}', values: "345900x3 604800x7"}
       - {series: 'meshd_certificate_expires_seconds{job="meshd",instance="b",service=""}', values: "345900x10"}

@@ -50,7 +50,7 @@ unit_net = executable('unit_net',
   'net/http2/input_windows_test.cc', 'net/http2/keepalive_test.cc', 'net/http2/peer_settings_test.cc', 'net/http2/sent_probes_test.cc', 'net/http2/write_pacer_test.cc',
   'net/oidc_test.cc',
   'net/loop/callback_scope_test.cc', 'net/loop/loop_owner_test.cc', 'net/loop/loop_call_test.cc', 'net/loop/send_batch_test.cc', 'net/loop/sweep_test.cc', 'net/loop/work_queue_test.cc', 'net/host/socket_owner_test.cc', 'net/socket/stream_share_test.cc', 'net/socket/stream_test.cc', 'net/socket/tcp_limits_test.cc', 'net/socket/udp_test.cc', 'net/url_test.cc',
-  'net/http2/fast_path_test.cc',
+  'net/http2/fast_path_test.cc', 'net/rpc/rpc_bridge_test.cc',
   'net/http/keep_alive_policy_test.cc', 'net/http/pool_keep_alive_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [net, unit_test_dep])
 test('unit_net', unit_net)
@@ -174,6 +174,7 @@ test('unit_server', unit_server, timeout: 240, priority: 1)
 
 unit_cluster = executable('unit_cluster',
   'server/cluster_faults_test.cc', 'server/cluster_membership_test.cc', 'server/cluster_test.cc', 'server/rpc_service_test.cc', 'server/bootstrap/recover_test.cc',
+  'server/frontend/frontend_test.cc',
   'server/peering/import_export_test.cc', 'server/peering/peering_admin_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [server, sim_site, unit_test_dep])
 test('unit_cluster', unit_cluster, timeout: 120, priority: 1)
