@@ -243,7 +243,7 @@ foreach recipe : ['cluster', 'cluster-names', 'sentinel']
     'full': true}}
 endforeach
 # The suite 'threads' is what scripts/test --threads runs under ThreadSanitizer.
-threads_tests = ['dns', 'federation', 'gateway', 'harness', 'http', 'mesh', 'policy_restart', 'reload', 'restart_failures',
+threads_tests = ['cluster', 'dns', 'federation', 'gateway', 'harness', 'http', 'mesh', 'policy_restart', 'reload', 'restart_failures',
   'restart_policy', 'restart_traffic', 'udp']
 foreach name, spec : e2e_tests
   suites = ['e2e'] + (spec.get('full', false) ? ['full'] : []) + (name in threads_tests ? ['threads'] : [])

@@ -103,7 +103,7 @@ TEST_CASE("rpc bridge: a call of high priority overtakes a backlog, which still 
   rig.call(kHigh, 100);
   rig.arrive();
   REQUIRE(rig.finish());
-  const auto first = std::span(rig.dispatched).subspan(8, 100);  // four rounds
+  const auto first = std::span(rig.dispatched).subspan(40, 100);  // four rounds with all queues full
   EXPECT_EQ(std::ranges::count(first, kHigh.path), 64);
   EXPECT_EQ(std::ranges::count(first, kNormal.path), 32);
   EXPECT_EQ(std::ranges::count(first, kLow.path), 4);

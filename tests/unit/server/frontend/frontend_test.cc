@@ -79,7 +79,7 @@ TEST_CASE("frontend: a blocking read sees a change that races with its arrival")
   for (int round = 0; round < 20; ++round) {
     model::KvReadRequest request;
     request.key = "k";
-    request.index = rig.kv("k")->index;
+    request.min_index = rig.kv("k")->index;
     request.wait = 2 * kPatience;
     std::optional<Result<Bytes>> reply;
     const auto call = rig.channel->call({model::kKvReadPath}, encode(request), rig.loop.now() + 4 * kPatience,
