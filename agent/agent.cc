@@ -247,12 +247,18 @@ void Agent::report_check(const AgentControl::CheckReport& report, AgentControl::
   if (check != nullptr && check->definition.ttl == Duration{})
     return done(
         error(Code::Precondition, "CheckID \"{}\" does not have associated TTL: only TTL checks accept status updates", report.check_id));
+  const model::CheckStatus before = check != nullptr ? check->row.status : report.status;
   const auto result = local_.report_check(report.check_id, report.status, report.output);
   if (!result.ok()) return done(result.error());
   checks_.ttl_reported(report.check_id);
   local_.note_report(report.check_id, wall_now());
+  checks_.take_status(*local_.checks().find(report.check_id));
   if (store_) store_->status_changed(local_);
-  changed(0, std::move(done));
+  pass_on_result(report.check_id, before);
+  if (link_.sync().has_synced(report.check_id)) return done({});  // a heartbeat does not wait for other checks
+  add_waiter(0, std::move(done));
+  release_waiters();
+  arm_timer();
 }
 
 void Agent::maintain(const AgentControl::Maintenance& maintenance, AgentControl::Done done) {
@@ -330,11 +336,18 @@ containers::Rejections Agent::set_containers(const std::vector<model::ServiceDef
 
 void Agent::check_result(const std::string& check_id, model::CheckStatus status, std::string_view output) {
   const LocalCheck* check = local_.checks().find(check_id);
-  const bool turned = check != nullptr && check->row.status != status;
-  const auto result = local_.report_check(check_id, status, output);
-  if (turned && store_) store_->status_changed(local_);
-  // A check that was deregistered while its last run was under way is of no interest.
-  if (result.ok() && result.value()) local_state_changed();
+  if (check == nullptr) return;  // it was deregistered while its last run was under way
+  const model::CheckStatus before = check->row.status;
+  if (!local_.report_check(check_id, status, output).value()) return;
+  if (status != before && store_) store_->status_changed(local_);
+  pass_on_result(check_id, before);
+}
+
+// Unlike local_state_changed(), it visits only the check and its aliases.
+void Agent::pass_on_result(const std::string& check_id, model::CheckStatus before) {
+  if (const model::Check& row = local_.checks().find(check_id)->row; row.status != before) follow_aliases(aliases_.affected_by(row));
+  link_.set_local(local_);
+  refresh();
 }
 
 // If half of its service's instances are healthy without it.
@@ -362,7 +375,7 @@ bool Agent::follow_aliases(const AliasIndex::CheckIds& ids) {
     }
     if (!alias->definition.alias_node.empty() && !link_.replica().ready()) continue;
     if (!is_alias_loaded(alias->definition, link_.replica().catalog())) continue;
-    const CheckResult result = alias_result(alias->definition, local_, link_.replica().catalog());
+    const CheckResult result = alias_result(alias->definition, local_, aliases_, link_.replica().catalog());
     (void)local_.report_check(id, result.status, result.output);
   }
   return local_.revision() != revision;
@@ -440,19 +453,21 @@ void Agent::registered(Status status, AgentControl::Done done) {
 }
 
 void Agent::changed(std::uint64_t saved_revision, AgentControl::Done done) {
+  add_waiter(saved_revision, std::move(done));
+  local_changed();
+}
+
+void Agent::add_waiter(std::uint64_t saved_revision, AgentControl::Done done) {
   if (waiters_.size() >= kControlWaitersMax) {
     done(save_status(saved_revision));
   } else {
     waiters_.push_back({local_.revision(), saved_revision, loop_.now(), std::move(done)});
   }
-  local_changed();
 }
 
 void Agent::local_changed() {
   checks_.update(local_.checks());
-  aliases_.all.clear();
-  for (const auto& [id, check] : local_.checks())
-    if (check.row.type == "alias") aliases_.all.push_back(id);
+  aliases_ = AliasIndex::of(local_.checks());
   local_state_changed();
 }
 
@@ -474,7 +489,7 @@ void Agent::catalog_changed() {
   rollout_.update(replica);
   const bool protections_changed = follow_protections();
   if (follow_withdrawals()) return local_changed();
-  follow_aliases(aliases_.all) || protections_changed ? local_state_changed() : refresh();
+  follow_aliases(aliases_.with_node) || protections_changed ? local_state_changed() : refresh();
 }
 
 // True if they have changed.
@@ -576,6 +591,7 @@ void Agent::refresh() {
 
 void Agent::publish() {
   metrics_.update(checks_.counts(), store_.get(), cache_.get());
+  metrics_.set_sync_delays(link_.sync().delays().total);
   if (link_.replica().ready()) metrics_.set_catalog_fresh_at(wall_now() - (loop_.now() - link_.replica().fresh_at()));
   auto next = std::make_shared<AgentView>(AgentView{.datacenter = options_.node.datacenter,
                                                     .domain = options_.domain,

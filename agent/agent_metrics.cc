@@ -10,6 +10,8 @@ AgentMetrics::AgentMetrics(MetricRegistry* registry) {
   check_failures_.counter = registry->counter({"meshd_check_failures_total", "Health check runs with a critical result."});
   check_waits_.counter = registry->counter({"meshd_check_waits_total", "Health check runs delayed by the concurrency limit."});
   check_holds_.counter = registry->counter({"meshd_check_holds_total", "Times that a check was held critical for flapping."});
+  sync_delays_.counter = registry->counter(
+      {"meshd_agent_sync_delays_total", "Writes to the catalog that this agent delayed because its checks or registrations change too often."});
   catalog_fresh_at_ = registry->gauge(
       {"meshd_catalog_current_seconds", "Unix time at which this agent's catalog was last known to be current. Shows the age of DNS answers and stale reads."});
   const CounterFamily writes =

@@ -92,7 +92,7 @@ class ContainerPart final : public agent::SnapshotSource {
   agent::containers::Rejections rejections_;
   std::shared_ptr<const std::vector<proxy::ServiceBind>> listeners_;
   std::shared_ptr<const proxy::FrontendTable> frontends_;
-  ListOf<std::string> startable_;     // see SidecarRequests
+  ListOf<std::string> startable_;                                         // see SidecarRequests
   std::optional<std::pair<std::uint64_t, std::uint64_t>> listed_inputs_;  // of follow_catalog()
   std::set<std::string> preserving_;  // the IDs of instances in namespaces with preserve_client_ip
   std::optional<std::pair<std::uint64_t, std::uint64_t>> preserving_inputs_;  // local revision, defaults

@@ -2,6 +2,7 @@
 // runs for it. Pure; any thread.
 #pragma once
 
+#include "agent/checks/alias_index.h"
 #include "agent/checks/run.h"
 #include "agent/state/local_state.h"
 #include "model/catalog/catalog.h"
@@ -11,6 +12,7 @@ namespace mesh::agent {
 // False while a partial catalog lacks the target node. The check then keeps its status.
 [[nodiscard]] bool is_alias_loaded(const model::CheckDefinition& alias, const model::Catalog& catalog);
 // What is on this node is taken from `local`, anything else from the catalog.
-[[nodiscard]] CheckResult alias_result(const model::CheckDefinition& alias, const LocalState& local, const model::Catalog& catalog);
+[[nodiscard]] CheckResult alias_result(const model::CheckDefinition& alias, const LocalState& local, const AliasIndex& index,
+                                       const model::Catalog& catalog);
 
 }  // namespace mesh::agent

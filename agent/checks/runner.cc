@@ -310,6 +310,10 @@ void CheckRunner::finish_rechecks() {
     one.done(one.pending.empty() ? Status() : error(Code::Timeout, "check \"{}\" has no result after {}", *one.pending.begin(), format_duration(kRecheckTimeMax)));
 }
 
+void CheckRunner::take_status(const LocalCheck& check) {
+  if (const auto found = scheduled_.find(check.row.check_id); found != scheduled_.end()) found->second->update(loop_.now(), check);
+}
+
 void CheckRunner::ttl_reported(std::string_view check_id) {
   if (const auto found = scheduled_.find(check_id); found != scheduled_.end()) found->second->restart_ttl();
 }

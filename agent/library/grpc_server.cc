@@ -472,7 +472,8 @@ class Server final : public GrpcServer {
   }
 
   void on_view(const AgentViewPtr& view) override {
-    if (context_.view != nullptr && context_.view->local.definition_revision() != view->local.definition_revision()) {
+    if (context_.view != nullptr &&
+        context_.view->local.definition_revision() != view->local.definition_revision()) {
       rules_changed_ = true;
       refresh_.start_after({});
     }

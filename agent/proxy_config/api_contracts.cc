@@ -18,7 +18,8 @@ constexpr std::size_t kInlineContractsPerUpdate = 4;
 
 void ApiContracts::update(const AgentView& view) {
   const bool routes_changed = track_routes(view.catalog);
-  const bool local_changed = std::exchange(local_revision_, view.local.definition_revision()) != view.local.definition_revision();
+  const bool local_changed =
+      std::exchange(local_revision_, view.local.definition_revision()) != view.local.definition_revision();
   if (!routes_changed && (!local_changed || routes_.empty())) return;
   const std::set<std::string> names = wanted_names(view.local);
   std::erase_if(wanted_, [&names](const auto& one) { return !names.contains(one.first); });

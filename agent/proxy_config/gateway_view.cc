@@ -75,7 +75,7 @@ bool same_added_service(const LocalService& a, const LocalService& b) {
 }  // namespace
 
 AgentViewPtr GatewayView::extend(const AgentViewPtr& view, const GatewayKeyFiles& keys) {
-  const std::array local{view->local.revision(), keys.revision};
+  const std::array local{view->local.definition_revision(), keys.revision};
   const bool local_changed = std::exchange(local_inputs_, local) != local;
   const model::Catalog older = std::exchange(previous_, view->catalog);
   if (local_changed || affects_gateways(*view, older)) {
@@ -87,6 +87,8 @@ AgentViewPtr GatewayView::extend(const AgentViewPtr& view, const GatewayKeyFiles
   }
   if (added_.empty()) return view;
   if (!extended_) extended_ = view->local.with_services(added_, ++revision_);
+  if (!extended_->checks().same_version(view->local.checks()))
+    extended_ = view->local.with_services(added_, revision_);
   auto copy = std::make_shared<AgentView>(*view);
   copy->local = *extended_;
   return copy;

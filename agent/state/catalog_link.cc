@@ -56,8 +56,9 @@ void CatalogLink::expire_topics() {
 }
 
 void CatalogLink::set_local(const LocalState& local) {
+  const bool results_only = local.definition_revision() == local_.definition_revision() && local.services().same_version(local_.services());
   local_ = local;
-  replica_.topics_changed();
+  if (!results_only) replica_.topics_changed();
   send(sync_.on_local(parts_.loop.now(), local));
 }
 
@@ -101,6 +102,16 @@ void CatalogLink::send(std::vector<model::Command> commands) {
     }
   }
   timer_.start_at(sync_.next_deadline());
+  log_delays(now);
+}
+
+void CatalogLink::log_delays(MonoTime now) {
+  constexpr Duration kDelayLogPause = minutes(1);
+  const Sync::Delays& delays = sync_.delays();
+  if (std::exchange(logged_delays_, delays.total) == delays.total || now < next_delay_log_) return;
+  next_delay_log_ = now + kDelayLogPause;
+  LOG_WARN("checks or registrations change too often, so this agent delays and merges its writes to the catalog", {"id", delays.last_id},
+           {"try", "look for a client that changes this check or instance in a loop"});
 }
 
 void CatalogLink::written(Result<model::CommandResult> result) {

@@ -311,6 +311,10 @@ Result<bool> LocalState::report_check(std::string_view check_id, model::CheckSta
   changed.row.status = status;
   changed.has_passed = changed.has_passed || status != model::CheckStatus::Critical;
   changed.row.output = std::string(kept);
+  if (changed.has_passed == found->has_passed) {
+    before_results_ = definition_revision();
+    result_revision_ = revision_ + 1;
+  }
   const std::string id = changed.row.check_id;
   checks_.set(id, std::move(changed));
   ++revision_;

@@ -36,15 +36,25 @@ bool same_instance(const model::ServiceInstance& wanted, const model::ServiceIns
   return same_row(trimmed, present);
 }
 
+enum class Difference : std::uint8_t { None, Output, Result, Definition };
+
 // Only changes of output can wait. A check starts as critical, so its first failure changes nothing else, yet
 // operators need the reason immediately. An alias check is not periodic: a new output is a new reason, such as
 // why a sidecar's port did not open.
-bool check_update_can_wait(const model::Check& wanted, const model::Check& present) {
-  const bool has_new_reason = present.output.empty() || wanted.type == "alias";
-  if (has_new_reason && wanted.status != model::CheckStatus::Passing) return false;
-  model::Check same = present;
+Difference difference_of(const model::Check& wanted, const model::Check* present) {
+  if (present == nullptr) return Difference::Definition;
+  model::Check same = *present;
+  same.status = wanted.status;
   same.output = wanted.output;
-  return same_row(wanted, same);
+  if (!same_row(wanted, same)) return Difference::Definition;
+  if (wanted.status != present->status) return Difference::Result;
+  if (wanted.output == present->output) return Difference::None;
+  const bool has_new_reason = present->output.empty() || wanted.type == "alias";
+  return has_new_reason && wanted.status != model::CheckStatus::Passing ? Difference::Result : Difference::Output;
+}
+
+Difference difference_of(const LocalCheck* check, const model::Catalog& catalog) {
+  return check == nullptr ? Difference::Definition : difference_of(check->row, catalog.check(check->row.node_id, check->row.check_id));
 }
 
 class Differ {
@@ -56,12 +66,33 @@ class Differ {
     if (const model::Node* own = catalog_.node(local_.node().id); own != nullptr && !own->withdrawn.empty()) {
       for (const auto& [id, since] : own->withdrawn)
         if (plan_.removals.size() < kSyncRemovalsMax) remove(id, {});
+      plan_.complete = false;
       return std::move(plan_);
     }
     compare_node();
     compare_services(find_displaced());
     compare_checks();
     find_removals();
+    return std::move(plan_);
+  }
+
+  // REQUIRES that the checks exist, and that nothing else differs.
+  SyncPlan run(const std::set<std::string, model::NameLess>& check_ids) {
+    for (auto id = check_ids.begin(); id != check_ids.end() && !runs_over(); ++id) add_check(local_.checks().find(*id)->row);
+    return std::move(plan_);
+  }
+
+  // Fills the room that is left in `plan` with the outputs that are due.
+  SyncPlan with_outputs(SyncPlan plan, OutputSchedule& outputs, MonoTime now) {
+    if (!plan.complete || outputs.first_due() > now) return plan;
+    plan_ = std::move(plan);
+    if (plan_.registration) bytes_ = encode(*plan_.registration).size();
+    while (!full()) {
+      const std::optional<std::string> id = outputs.take_due(now);
+      if (!id) break;
+      const LocalCheck* check = local_.checks().find(*id);
+      if (difference_of(check, catalog_) == Difference::Output) add_check(check->row);
+    }
     return std::move(plan_);
   }
 
@@ -78,6 +109,12 @@ class Differ {
     if (!plan_.registration) return false;
     const std::size_t objects = plan_.registration->services.size() + plan_.registration->checks.size();
     return objects >= kSyncObjectsMax || bytes_ >= kSyncBytesMax;
+  }
+
+  // Call this before a row is compared or added. True: it is left for the next round.
+  [[nodiscard]] bool runs_over() {
+    plan_.complete = plan_.complete && !full();
+    return !plan_.complete;
   }
 
   void compare_node() {
@@ -102,7 +139,7 @@ class Differ {
 
   void compare_services(const std::set<std::string_view>& displaced) {
     for (const auto& [id, service] : local_.services()) {
-      if (full()) return;
+      if (runs_over()) return;
       if (service.draining) continue;
       const model::ServiceInstance* present = catalog_.instance(local_.node().id, id);
       model::ServiceInstance wanted = wanted_instance(service.instance, service.revision > synced_ ? nullptr : present);
@@ -122,7 +159,7 @@ class Differ {
       tag_secondary_addresses(service, present, wanted);
       compare_instance(service.source, std::move(wanted), present);
       if (!service.lists_sidecar()) continue;
-      if (full()) return;
+      if (runs_over()) return;
       compare_instance(service.source, service.sidecar_row(), catalog_.instance(local_.node().id, service.sidecar->id));
     }
   }
@@ -150,21 +187,27 @@ class Differ {
     if (present != nullptr && same_instance(wanted, *present)) return;
     bytes_ += encode(wanted).size();
     registration().services.push_back(wanted);
+    plan_.adds_instance = plan_.adds_instance || present == nullptr;
     plan_.results_only = false;
   }
 
   void compare_checks() {
-    for (const auto& [id, check] : local_.checks()) compare_check(check.row);
-    for (const auto& [id, check] : conflicts_) compare_check(check);
+    for (const auto& [id, check] : local_.checks()) {
+      const Difference difference = difference_of(&check, catalog_);
+      if (difference == Difference::Output) plan_.stale_outputs.push_back(id);
+      if (difference == Difference::Definition) plan_.results_only = false;
+      if (difference >= Difference::Result && !runs_over()) add_check(check.row);
+    }
+    for (const auto& [id, check] : conflicts_) {
+      if (difference_of(check, catalog_.check(local_.node().id, id)) == Difference::None) continue;
+      plan_.results_only = false;
+      if (!runs_over()) add_check(check);
+    }
   }
 
-  void compare_check(const model::Check& wanted) {
-    if (full()) return;
-    const model::Check* present = catalog_.check(local_.node().id, wanted.check_id);
-    if (present != nullptr && same_row(wanted, *present)) return;
+  void add_check(const model::Check& wanted) {
     bytes_ += encode(wanted).size();
     registration().checks.push_back(wanted);
-    if (present == nullptr || !check_update_can_wait(wanted, *present)) plan_.results_only = false;
   }
 
   [[nodiscard]] bool is_given_up(const model::ServiceInstance* present) const {
@@ -210,6 +253,12 @@ bool has_same_rows(const model::Catalog& before, const model::Catalog& now, cons
   return now.node_index(node) == before.node_index(node) && now.node_checks_index(node) == before.node_checks_index(node);
 }
 
+std::string first_id_in(const SyncPlan& plan) {
+  if (!plan.removals.empty()) return plan.removals.front().service_id + plan.removals.front().check_id;  // one is empty
+  if (!plan.registration->services.empty()) return plan.registration->services.front().id;
+  return plan.registration->checks.empty() ? plan.registration->node.name : plan.registration->checks.front().check_id;
+}
+
 std::vector<model::Command> commands_of(SyncPlan plan) {
   std::vector<model::Command> commands;
   for (auto& removal : plan.removals) commands.push_back(model::make_command(std::move(removal)));
@@ -222,16 +271,23 @@ std::vector<model::Command> commands_of(SyncPlan plan) {
 SyncPlan diff(const LocalState& local, const model::Catalog& catalog, std::uint64_t synced) { return Differ(local, catalog, synced).run(); }
 
 std::vector<model::Command> Sync::on_local(MonoTime now, LocalState local) {
-  local_ = std::move(local);
-  return state_ == State::Resting ? compare(now) : std::vector<model::Command>();
+  const LocalState before = std::exchange(local_, std::move(local));
+  if (!catalog_) return {};
+  bool is_news = before.definition_revision() != local_.definition_revision() || !before.services().same_version(local_.services());
+  compares_all_ = compares_all_ || is_news;
+  local_.checks().each_difference(before.checks(), [&](const std::string& id, const LocalCheck*, const LocalCheck* check) {
+    if (check == nullptr) budget_.forget(id);
+    is_news = note_check(now, id) || is_news;
+  });
+  return state_ == State::Resting || (state_ == State::Delayed && is_news) ? compare(now) : std::vector<model::Command>();
 }
 
 std::vector<model::Command> Sync::on_replica(MonoTime now, model::Catalog catalog) {
-  const bool same_rows = catalog_ && has_same_rows(*catalog_, catalog, local_.node().id);
-  catalog_ = std::move(catalog);
+  const std::optional<model::Catalog> before = std::exchange(catalog_, std::move(catalog));
+  const bool is_news = before && note_replica(now, *before);
   const bool settled = state_ == State::Settling && catalog_->index() >= written_index_;
   const bool servers_back = state_ == State::Backoff && catalog_->index() > failed_index_ && last_error_->code == Code::Unavailable;
-  const bool rests = state_ == State::Resting && !same_rows && !MESH_MUTANT(SyncRestsForEver);
+  const bool rests = (state_ == State::Resting || state_ == State::Delayed) && is_news && !MESH_MUTANT(SyncRestsForEver);
   if (state_ == State::Waiting || rests || settled || servers_back) return compare(now);
   return {};
 }
@@ -260,27 +316,76 @@ std::vector<model::Command> Sync::on_tick(MonoTime now) {
                         duration_cast<seconds>(kSyncSettleMax).count()));
     return {};
   }
-  if (state_ == State::Backoff || state_ == State::Resting) return compare(now);
+  if (state_ == State::Backoff || state_ == State::Resting || state_ == State::Delayed) return compare(now);
   return {};
+}
+
+// The check has changed here or in the replica. False if that cannot affect a round. REQUIRES catalog_.
+bool Sync::note_check(MonoTime now, const std::string& check_id) {
+  const LocalCheck* check = local_.checks().find(check_id);
+  const Difference difference = difference_of(check, *catalog_);
+  if (difference == Difference::Output) outputs_.add(now, check->row, *catalog_);
+  else outputs_.remove(check_id);
+  if (difference == Difference::Result) pending_.insert(check_id);
+  if (difference == Difference::Definition) {
+    pending_.erase(check_id);
+    compares_all_ = true;
+  }
+  return difference == Difference::Definition || pending_.contains(check_id);
+}
+
+// Returns whether this node's rows may have changed.
+bool Sync::note_replica(MonoTime now, const model::Catalog& before) {
+  const model::NodeId& node = local_.node().id;
+  if (has_same_rows(before, *catalog_, node)) return false;
+  if (catalog_->index() <= before.index() || catalog_->acl_mode() != before.acl_mode() || catalog_->node_index(node) != before.node_index(node)) {
+    compares_all_ = true;
+    return true;
+  }
+  const Bytes prefix = model::key_on_node(node, {});
+  for (const Bytes& key : catalog_->keys_changed_since(before, model::kTableChecks))
+    if (key.starts_with(prefix)) note_check(now, key.substr(prefix.size()));
+  return true;
+}
+
+SyncPlan Sync::make_plan(MonoTime now) {
+  std::erase_if(pending_, [this](const std::string& id) { return difference_of(local_.checks().find(id), *catalog_) < Difference::Result; });
+  if (!compares_all_) return Differ(local_, *catalog_, synced_revision_).run(pending_);
+  SyncPlan plan = diff(local_, *catalog_, synced_revision_);
+  for (const std::string& id : plan.stale_outputs) outputs_.add(now, local_.checks().find(id)->row, *catalog_);
+  compares_all_ = !plan.results_only || !plan.complete;
+  if (!compares_all_ && plan.registration)
+    for (const model::Check& check : plan.registration->checks) pending_.insert(check.check_id);
+  return plan;
 }
 
 // REQUIRES catalog_. Starts a round if something differs.
 std::vector<model::Command> Sync::compare(MonoTime now) {
-  SyncPlan plan = diff(local_, *catalog_, synced_revision_);
-  deadline_ = kNever;
-  if (plan.empty() || plan.results_only) {
-    state_ = State::Resting;
-    synced_revision_ = local_.revision();
+  SyncPlan plan = make_plan(now);
+  // A check that changes all the time leaves no moment of agreement, and must not hold up other clients.
+  if (plan.empty() || (state_ == State::Settling && plan.results_only)) {
+    synced_revision_ = plan.empty() ? local_.revision() : std::max(synced_revision_, written_revision_);
     backoff_.reset();
     last_error_.reset();
-    if (plan.empty()) return {};
-    if (now < outputs_at_) {
-      deadline_ = outputs_at_;
-      return {};
-    }
   }
+  deadline_ = plan.empty() ? outputs_at_ : budget_.admit(now, plan, catalog_->node_count());
+  if (!plan.empty() && now < deadline_) {
+    if (state_ != State::Delayed) delays_ = {delays_.total + 1, first_id_in(plan)};
+    state_ = State::Delayed;
+    return {};
+  }
+  if (now >= deadline_) plan = Differ(local_, *catalog_, synced_revision_).with_outputs(std::move(plan), outputs_, now);
+  if (!plan.empty()) return start_round(now, std::move(plan));
+  state_ = State::Resting;
+  deadline_ = std::max(outputs_at_, outputs_.first_due());
+  return {};
+}
+
+std::vector<model::Command> Sync::start_round(MonoTime now, SyncPlan plan) {
   state_ = State::Writing;
-  outputs_at_ = now + kSyncOutputInterval;
+  deadline_ = kNever;
+  outputs_at_ = now + outputs_.draw_interval(*catalog_);
+  written_revision_ = plan.complete ? local_.revision() : 0;
   auto commands = commands_of(std::move(plan));
   outstanding_ = commands.size();
   return commands;
@@ -289,6 +394,7 @@ std::vector<model::Command> Sync::compare(MonoTime now) {
 void Sync::back_off(MonoTime now, Error why) {
   last_error_ = std::move(why);
   state_ = State::Backoff;
+  compares_all_ = true;  // finds the outputs that the round carried
   failed_index_ = catalog_->index();
   deadline_ = now + backoff_.next_jittered(rng_);
 }

@@ -212,6 +212,19 @@ def metric(dev, name):
     return float(re.search(rf"^{name} (\S+)$", text, re.M).group(1))
 
 
+def a_client_in_a_loop_is_slowed_and_reads_its_writes(dev):
+    dev.http.put("/v1/agent/check/register", {"Name": "loop", "TTL": "1h"})
+    for count in range(1000):
+        status = ("passing", "warning")[count % 2]
+        dev.http.put("/v1/agent/check/update/loop", {"Status": status})
+        listed = [row["CheckID"] for row in dev.http.json(f"/v1/health/state/{status}")]
+        expect("loop" in listed, f"update {count} is not in the catalog")
+        if metric(dev, "meshd_agent_sync_delays_total") >= 2:
+            dev.http.put("/v1/agent/check/deregister/loop")
+            return f"delayed after {count - 1} updates"
+    raise Failed("no update was delayed")
+
+
 def clients_that_read_nothing_are_bounded(dev):
     """Each asks for nearly 16 MiB of keys and takes none of it. They stay until the daemon has ended."""
     for number in range(31):
@@ -374,7 +387,7 @@ def main():
                      blocking_query_wakes, key_values, sessions_and_locks, a_program_runs_under_a_lock, wrong_requests, meshctl_verbs, exit_statuses, doctor,
                      meshctl_shows_no_control_characters_of_an_agent, meshctl_tells_missing_servers_by_its_exit_status,
                      second_daemon_is_told_who_has_the_port, dev_listens_on_loopback_only, deregister,
-                     a_page_of_another_site_writes_nothing, clients_that_read_nothing_are_bounded):
+                     a_page_of_another_site_writes_nothing, a_client_in_a_loop_is_slowed_and_reads_its_writes, clients_that_read_nothing_are_bounded):
             steps.step(test.__name__.replace("_", " "), lambda test=test: test(dev))
         steps.daemons.clear()
         steps.step("ends without a trace", lambda: ends_without_a_trace(dev))

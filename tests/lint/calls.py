@@ -21,7 +21,7 @@ CORES = [
     "storage/log_*", "storage/segment_*", "storage/hard_state*", "storage/base_format*",
     "server/fsm/apply*", "server/fsm/state*", "server/state/state*", "server/state/history_table*", "server/state/kv_row*", "server/state/kv_table*", "server/membership/reap_plan*", "server/state/transaction*",
     "agent/identity/renewal*", "agent/state/local_state*", "agent/state/record_file*", "agent/state/sync*", "agent/checks/alias*", "agent/checks/status*", "agent/checks/target*",
-    "agent/state/catalog_format*", "agent/state/policy_log*",
+    "agent/state/catalog_format*", "agent/state/output_schedule*", "agent/state/policy_log*",
     "agent/dns/answer*", "agent/dns/locate*", "agent/dns/message*", "agent/dns/name*", "agent/dns/resolve[._]*",
     "agent/dns/reply_cache*", "agent/dns/writer*", "agent/dns/*zone*",
     "agent/proxy/limits/retry*", "agent/proxy/limits/breaker*", "agent/proxy/http/local_response*",

@@ -171,4 +171,41 @@ TEST_CASE("a service that the node's token does not allow is refused and hinders
   EXPECT_EQ(outcome_of(shop), Code::Denied);
 }
 
+TEST_CASE("a TTL report reaches its aliases and the catalog, and changes nothing that all services depend on") {
+  Fixture f;
+  const auto joined = f.join(make_ticket(f.rig, {"web"}));
+  if (!joined.ok()) FAIL(joined.error().message);
+  const auto channel = f.channel_of(joined->record);
+  Host host(f.rig.loop, *channel, f.data_dir);
+  host.agent->register_service({.definition = {.name = "web"}}, [](const Status&) {});
+  for (const std::string id : {"of-node", "of-web", "alias"}) {
+    model::CheckDefinition check;
+    check.check_id = check.name = id;
+    check.status = model::CheckStatus::Passing;
+    if (id == "of-web") check.service_id = "web";
+    if (id == "alias") check.alias_service = "WEB";
+    else check.ttl = hours(1);
+    host.agent->register_check(check, {}, [](const Status& status) { EXPECT(status.ok()); });
+  }
+  const std::string& node = joined->record.node_id;
+  const auto await_alias = [&](model::CheckStatus status) {
+    REQUIRE(f.rig.wait([&] {
+      const model::Check* row = host.view->catalog.check(node, "alias");
+      return row != nullptr && row->status == status;
+    }));
+  };
+  await_alias(model::CheckStatus::Passing);
+  const AgentViewPtr before = host.view;
+  for (const char* id : {"of-node", "of-web"}) {
+    for (const auto status : {model::CheckStatus::Critical, model::CheckStatus::Passing}) {
+      host.agent->report_check({.check_id = id, .status = status, .output = {}}, [](const Status&) {});
+      await_alias(status);
+      EXPECT(host.view->catalog.check(node, id)->status == status);
+    }
+  }
+  // Either would make the sync, or the proxy's configuration, visit every service.
+  EXPECT_EQ(host.view->catalog.node_index(node), before->catalog.node_index(node));
+  EXPECT_EQ(host.view->local.definition_revision(), before->local.definition_revision());
+}
+
 }  // namespace mesh::agent::with_server_test

@@ -49,9 +49,26 @@ class FakeServers {
   }
   [[nodiscard]] const model::Catalog& catalog() const { return catalog_; }
 
+  // Adds other hosts, each with an instance of `service`.
+  void add_hosts(int count, const std::string& service, bool partial) {
+    model::ChangeSet changes;
+    changes.index = catalog_.index() + 1;
+    for (int i = 0; i < count; ++i) {
+      model::Node other;
+      other.id = model::NodeId(fmt::format("{:08}-0000-4000-8000-000000000000", i));
+      other.name = fmt::format("other-{}", i);
+      put(changes, model::kTableNodes, other.id.text(), other);
+      put(changes, model::kTableInstances, model::key_on_node(other.id, service), model::ServiceInstance{.node_id = other.id, .id = service, .name = service});
+      if (partial) changes.rows.push_back({model::kTableNodeNames, other.id.text(), encode(model::NodeName{other.name})});
+    }
+    const model::Topic topic = model::Topic::service(service);
+    if (partial) changes.rows.push_back({model::kTableTopics, topic.key, encode(topic)});
+    catalog_ = catalog_.with_changes(changes).value();
+  }
+
  private:
-  static void add(model::ChangeSet& changes, const model::RegisterCommand& body) {
-    put(changes, model::kTableNodes, kNode.text(), body.node);
+  void add(model::ChangeSet& changes, const model::RegisterCommand& body) const {
+    if (catalog_.node(kNode) == nullptr) put(changes, model::kTableNodes, kNode.text(), body.node);
     for (const auto& instance : body.services)
       put(changes, model::kTableInstances, model::key_on_node(kNode.text(), instance.id), instance);
     for (const auto& check : body.checks)
@@ -253,6 +270,258 @@ TEST_CASE("each new reason of a failing alias check is written immediately") {
     settle(sync, servers, kStart, sync.on_local(kStart, local));
     EXPECT_EQ(servers.catalog().check(kNode.text(), "alias")->output, output);
   }
+}
+
+constexpr auto kPassing = model::CheckStatus::Passing;
+constexpr auto kCritical = model::CheckStatus::Critical;
+
+// A host whose servers respond without delay, in virtual time. Each check has the ID of its service.
+struct Host {
+  Host() { deliver(sync.on_replica(now, servers.catalog())); }
+
+  void deliver(std::vector<model::Command> commands) { writes += settle(sync, servers, now, std::move(commands)); }
+  void update() { deliver(sync.on_local(now, local)); }
+  void add_hosts(int count, const std::string& service, bool partial) {
+    servers.add_hosts(count, service, partial);
+    deliver(sync.on_replica(now, servers.catalog()));
+  }
+  void add_check(const std::string& id, const std::string& service_id) {
+    model::CheckDefinition check;
+    check.check_id = check.name = id;
+    check.service_id = service_id;
+    check.ttl = seconds(10);
+    check.status = kPassing;
+    REQUIRE(local.add_check(check, Source::Api).ok());
+  }
+  void add(const std::string& id) {
+    REQUIRE(local.add_service({.name = id}, {}).ok());
+    add_check(id, id);
+  }
+  void report(const std::string& id, model::CheckStatus status, const std::string& output = {}) {
+    REQUIRE(local.report_check(id, status, output).ok());
+    update();
+  }
+  void flip(const std::string& id) { report(id, local.checks().find(id)->row.status == kPassing ? kCritical : kPassing); }
+  void flip_until_delayed(const std::string& id) {
+    for (int i = 0; i < 1000 && sync.has_synced(id); ++i) flip(id);
+    REQUIRE_FALSE(sync.has_synced(id));
+  }
+  void wait(Duration time) {
+    const MonoTime end = now + time;
+    while (sync.next_deadline() <= end) {
+      now = std::max(now, sync.next_deadline());
+      deliver(sync.on_tick(now));
+    }
+    now = end;
+  }
+  [[nodiscard]] const model::Check& row(const std::string& id) const { return *servers.catalog().check(kNode, id); }
+  [[nodiscard]] bool shows_status(const std::string& id) const { return row(id).status == local.checks().find(id)->row.status; }
+
+  FakeServers servers;
+  LocalState local{node()};
+  Sync sync{local, Rng(1)};
+  MonoTime now = kStart;
+  std::size_t writes = 0;
+};
+
+TEST_CASE("a check in a loop is written at the rate of the budget, and ends with its latest status") {
+  Host host;
+  host.add("web");
+  host.update();
+  host.writes = 0;
+  for (int i = 0; i < 1001; ++i) {
+    host.flip("web");
+    host.wait(milliseconds(10));
+  }
+  host.wait(kStatusRoundPause);
+  EXPECT(host.shows_status("web"));
+  EXPECT_EQ(host.sync.synced_revision(), host.local.revision());
+  EXPECT_LE(host.writes, static_cast<std::size_t>(kCheckChangeBurst + kStatusRoundBurst + (host.now - kStart) / kStatusRoundPause));
+  EXPECT_GT(host.sync.delays().total, 0);
+  EXPECT_EQ(host.sync.delays().last_id, "web");
+}
+
+TEST_CASE("a delayed status does not count as synced, and waits for one pause at most") {
+  Host host;
+  host.add("web");
+  host.update();
+  host.flip_until_delayed("web");
+  EXPECT_LT(host.sync.synced_revision(), host.local.revision());
+  host.wait(kStatusRoundPause);
+  EXPECT(host.sync.has_synced("web"));
+  EXPECT(host.shows_status("web"));
+}
+
+TEST_CASE("a check in a loop delays neither another check nor a registration") {
+  Host host;
+  host.add("loop");
+  host.add("web");
+  host.update();
+  host.flip_until_delayed("loop");
+  host.report("web", kPassing, "a heartbeat");
+  EXPECT(host.sync.has_synced("web"));
+  SUBCASE("a failure") { host.flip("web"); }
+  SUBCASE("a registration") { host.add("db"); }
+  SUBCASE("a deregistration") { REQUIRE(host.local.remove_check("web").ok()); }
+  host.update();
+  EXPECT_EQ(host.sync.synced_revision(), host.local.revision());
+  EXPECT(diff(host.local, host.servers.catalog()).empty());
+}
+
+TEST_CASE("a registration counts as synced although a check has changed again during its round") {
+  Host host;
+  host.add("loop");
+  host.update();
+  host.flip_until_delayed("loop");
+  host.add("db");
+  const std::uint64_t registered = host.local.revision();
+  auto round = host.sync.on_local(host.now, host.local);
+  host.flip("loop");
+  host.deliver(std::move(round));
+  EXPECT_EQ(host.sync.synced_revision(), registered);
+  EXPECT_FALSE(host.sync.has_synced("loop"));
+}
+
+TEST_CASE("a deployment that takes every instance down and up is not delayed") {
+  Host host;
+  for (int i = 0; i < 2 * kStatusRoundBurst; ++i) host.add(fmt::format("s{}", i));
+  host.update();
+  for (int i = 0; i < 4 * kStatusRoundBurst; ++i) host.flip(fmt::format("s{}", i / 2));
+  EXPECT_EQ(host.sync.delays().total, 0);
+}
+
+TEST_CASE("a registration in a loop is delayed after its burst, but a new instance is not") {
+  Host host;
+  host.add_hosts(100, "other", false);
+  model::ServiceDefinition web{.name = "web"};
+  for (web.port = 1; web.port < 2 * kRegistrationRoundBurst && host.sync.delays().total == 0; ++web.port) {
+    REQUIRE(host.local.add_service(web, {}).ok());
+    host.update();
+  }
+  EXPECT_EQ(host.sync.delays().total, 1);
+  EXPECT_GE(web.port, kRegistrationRoundBurst);
+  EXPECT_LE(host.sync.next_deadline(), host.now + kRegistrationRoundPause);
+  host.add("db");
+  host.update();
+  EXPECT_EQ(host.sync.synced_revision(), host.local.revision());
+}
+
+TEST_CASE("more changed outputs than fit a round hide no status change, and each gets its turn") {
+  Host host;
+  const auto id = [](std::size_t number) { return fmt::format("s{:03}", number); };
+  constexpr std::size_t kChecks = 3 * kSyncObjectsMax;
+  for (std::size_t i = 0; i < kChecks; ++i) host.add(id(i));
+  host.update();
+  const auto run_all = [&](int run) {
+    for (std::size_t i = 0; i < kChecks; ++i) host.report(id(i), kPassing, std::to_string(run));
+  };
+  for (int run = 0; run < 3; ++run) {
+    run_all(run);
+    host.wait(kSyncOutputInterval);
+  }
+  for (std::size_t i = 0; i < kChecks; ++i) EXPECT_FALSE(host.row(id(i)).output.empty());
+  run_all(3);
+  host.report(id(kChecks - 1), kCritical, "refused");
+  EXPECT_EQ(host.row(id(kChecks - 1)).output, "refused");
+}
+
+// The writes of one host in ten hours, if the check's output changes every 30 s.
+std::size_t output_writes(Host& host, const std::string& id) {
+  host.update();
+  host.writes = 0;
+  for (int run = 0; run < 1200; ++run) {
+    host.report(id, kPassing, std::to_string(run));
+    host.wait(seconds(30));
+  }
+  return host.writes;
+}
+
+TEST_CASE("a cluster writes outputs at a rate that does not grow with its size") {
+  constexpr int kHosts = 1200;
+  Host host;
+  host.add("everywhere");
+  host.add("small");
+  host.add_check("node", "");
+  std::string id = "everywhere";
+  int hosts = kHosts;
+  bool partial = true;
+  Duration interval = kHosts * kOutputHoldPerReceiver;
+  SUBCASE("a service on every host") {}
+  SUBCASE("a check of a node that runs it") { id = "node"; }
+  SUBCASE("any service, if all hosts hold the complete catalog") {
+    id = "small";
+    partial = false;
+  }
+  SUBCASE("a small service") {
+    id = "small";
+    interval = kHosts * kOutputIntervalPerNode;
+  }
+  SUBCASE("a small cluster") {
+    hosts = 50;
+    interval = kSyncOutputInterval;
+  }
+  host.add_hosts(hosts, "everywhere", partial);
+  const auto nominal = static_cast<std::size_t>(hours(10) / interval);
+  const std::size_t writes = output_writes(host, id);
+  EXPECT_GE(writes, nominal * 4 / 5);
+  EXPECT_LE(writes, nominal * 6 / 5);
+  host.report(id, kCritical, "refused");
+  EXPECT_EQ(host.row(id).output, "refused");
+}
+
+TEST_CASE("the catalog converges after random results, registrations, foreign writes and lost rounds") {
+  Rng rng(7);
+  Host host;
+  for (int step = 0; step < 3000; ++step) {
+    const std::string id = fmt::format("c{}", rng.below(6));
+    const std::uint64_t action = rng.below(20);
+    if (!host.local.checks().contains(id)) {
+      host.add_check(id, "");
+    } else if (action == 0) {
+      REQUIRE(host.local.remove_check(id).ok());
+    } else if (action == 1) {
+      model::Check foreign = host.local.checks().find(id)->row;
+      foreign.status = model::CheckStatus::Warning;
+      host.servers.carry_out({model::make_command(model::RegisterCommand{.node = node(), .checks = {foreign}})});
+      host.deliver(host.sync.on_replica(host.now, host.servers.catalog()));
+    } else {
+      REQUIRE(host.local.report_check(id, rng.below(2) == 0 ? kPassing : kCritical, std::to_string(rng.below(3))).ok());
+    }
+    auto round = host.sync.on_local(host.now, host.local);
+    if (rng.below(20) == 0) {
+      for (std::size_t i = 0; i < round.size(); ++i) (void)host.sync.on_done(host.now, error(Code::Unavailable, "no leader"));
+      round.clear();
+    }
+    host.deliver(std::move(round));
+    host.wait(milliseconds(rng.below(100)));
+    for (const auto& [check_id, check] : host.local.checks())
+      if (host.sync.has_synced(check_id)) REQUIRE(host.shows_status(check_id));
+    if (step % 300 != 0) continue;
+    host.wait(3 * kSyncOutputInterval);
+    const SyncPlan plan = diff(host.local, host.servers.catalog());
+    REQUIRE(plan.empty());
+    REQUIRE(plan.stale_outputs.empty());
+  }
+}
+
+TEST_CASE("only a check's first success changes the definition revision") {
+  LocalState local = with_service("web");
+  model::CheckDefinition check;
+  check.check_id = check.name = "alive";
+  check.ttl = seconds(10);
+  REQUIRE(local.add_check(check, Source::Api).ok());
+  const auto changes = [&local](model::CheckStatus status, std::string_view output) {
+    const std::uint64_t before = local.definition_revision();
+    REQUIRE(local.report_check("alive", status, output).value());
+    return local.definition_revision() != before;
+  };
+  EXPECT_FALSE(changes(kCritical, "refused"));
+  EXPECT(changes(kPassing, "up 1"));
+  EXPECT_FALSE(changes(kPassing, "up 2"));
+  EXPECT_FALSE(changes(kCritical, "refused"));
+  EXPECT_FALSE(changes(kPassing, "up 1"));
+  REQUIRE(local.remove_check("alive").ok());
+  EXPECT_EQ(local.definition_revision(), local.revision());
 }
 
 TEST_CASE("a node with many services is registered in bounded pieces") {
