@@ -23,7 +23,7 @@ server_lib = static_library('server',
   'rpc_service.cc', 'consensus/rpc_transport.cc', 'server.cc', 'rpc/read_service.cc', 'rpc/write_service.cc', 'fsm/apply_imports.cc',
   'clock/cluster_clock.cc', 'kv/session_service.cc', 'state/session_table.cc', 'kv/session_timers.cc', 'consensus/snapshot_transfer.cc',
   'state/state.cc', 'fsm/state_machine.cc', 'state/transaction.cc', 'rpc/validate.cc', 'rpc/watch_hub.cc', 'rpc/watch_snapshot.cc',
-  'rpc/topic_router.cc', 'rpc/api_read_service.cc', 'rpc/lookup_index.cc', 'rpc/lookup_service.cc',
+  'rpc/topic_router.cc', 'rpc/topic_journal.cc', 'rpc/api_read_service.cc', 'rpc/lookup_index.cc', 'rpc/lookup_service.cc',
   cpp_pch: pch, dependencies: [base, model, net, federation, gossip_driver, raft, storage, rate_shares, shared_pch], kwargs: hot)
 server_cold_lib = static_library('server_cold',
   'fsm/apply_revocations.cc', 'ca/certificate_list.cc', 'fsm/apply_init.cc', 'fsm/apply_restore.cc', 'fsm/apply_roots.cc', 'ca/ca.cc',

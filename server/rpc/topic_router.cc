@@ -6,6 +6,18 @@
 #include "model/catalog/topic_changes.h"
 
 namespace mesh::server {
+namespace {
+
+// Whether a partial replica holds the table whole. An older agent does not list the tables that it lacks.
+bool holds_table(const model::WatchRequest& request, model::TableId table) {
+  if (table == model::kTableAddresses)
+    return std::ranges::count(request.known_topics, model::Topic::addresses(), &model::TopicHash::topic) != 0;
+  return table == model::kTableNodeNames ||
+         (model::descriptor_of(table).audience == model::Audience::Agents &&
+          std::ranges::count(request.known_hashes, table, &model::TableHash::table_id) != 0);
+}
+
+}  // namespace
 
 Status check_topics(std::span<const model::Topic> topics) {
   if (topics.size() > model::kTopicsMax)
@@ -63,10 +75,16 @@ std::vector<model::TableHash> TopicRouter::table_hashes() const {
 WatchSnapshot::Plan TopicRouter::add(StreamId stream, const model::WatchRequest& request) {
   const model::TopicSet& topics = topics_[stream] = {request.topics.begin(), request.topics.end()};
   WatchSnapshot::Plan plan{.catalog = catalog_, .derived = derived_, .hashes = table_hashes()};
-  plan_tables(request.known_hashes, !request.known_topics.empty(), topics, plan);
+  const bool resumes = plan_resumption(request, plan);
+  std::vector<model::TableHash> tables = request.known_hashes;
+  if (resumes) {
+    tables = plan.hashes;
+    std::erase_if(tables, [&request](const auto& table) { return !holds_table(request, table.table_id); });
+  }
+  plan_tables(tables, !request.known_topics.empty(), topics, plan);
 
   std::map<model::Topic, std::uint64_t> known;
-  for (const model::TopicHash& held : request.known_topics) {
+  for (const model::TopicHash& held : resumes ? plan.held : request.known_topics) {
     known[held.topic] = held.hash;
     if (!topics.contains(held.topic)) plan.removed.push_back(held.topic);
   }
@@ -79,6 +97,37 @@ WatchSnapshot::Plan TopicRouter::add(StreamId stream, const model::WatchRequest&
       plan.added.push_back(topic);
   }
   return plan;
+}
+
+// The agent serves the result of the delta, so that must cover every table and topic that it holds.
+bool TopicRouter::plan_resumption(const model::WatchRequest& request, WatchSnapshot::Plan& plan) const {
+  const auto is_newer = [](const model::TableHash& known) {
+    return known.table_id > model::kTableLast && known.hash != 0;
+  };
+  if (request.known_topics.empty() || std::ranges::any_of(request.known_hashes, is_newer)) return false;
+  MissedRows missed;
+  for (const model::TableDescriptor& table : model::table_descriptors()) {
+    const std::uint64_t known = hash_in(request.known_hashes, table.id);
+    if (known == hash_in(plan.hashes, table.id) || !holds_table(request, table.id)) continue;
+    if (!journal_.collect({table.id, {}}, known, missed)) return false;
+  }
+  std::vector<model::TopicHash> held = request.known_topics;
+  for (model::TopicHash& one : held) {
+    const std::uint64_t known = std::exchange(one.hash, catalog_.topic_hash(one.topic));
+    if (known == one.hash || MESH_MUTANT(TopicResumedBlindly)) continue;
+    if (!journal_.collect({model::kTableTopics, one.topic.key}, known, missed)) return false;
+  }
+  plan.missed = std::move(missed);
+  plan.held = std::move(held);
+  return true;
+}
+
+void TopicRouter::record_tables(std::span<const model::RowChange> rows, const model::Catalog& before) {
+  std::map<model::TableId, std::vector<model::RowChange>> tables;
+  for (const model::RowChange& row : rows) tables[row.table_id].push_back(row);
+  // Until the address index is complete, it also changes between deltas.
+  if (next_to_index_) tables.erase(model::kTableAddresses);
+  for (const auto& [table, changed] : tables) journal_.add({table, {}}, before.table_hash(table), changed);
 }
 
 void TopicRouter::plan_tables(const std::vector<model::TableHash>& known, bool is_partial,
@@ -156,23 +205,27 @@ TopicRouter::Deliveries TopicRouter::route(const model::WatchMessage& delta, con
     }
   }
   for (const std::string_view node_id : nodes) derive(node_id);
-  if (topics_.empty()) return {};
   common.hashes = table_hashes();
+  std::vector<model::RowChange> derived = derived_.changes_since(derived_before);
+  record_tables(common.rows, before);
+  record_tables(derived, derived_before);
 
   model::WatchMessage addresses;
-  for (model::RowChange& row : derived_.changes_since(derived_before))
+  for (model::RowChange& row : derived)
     (row.table_id == model::kTableAddresses ? addresses : common).rows.push_back(std::move(row));
   Shares shares;
   if (!addresses.rows.empty() && streams_.contains(model::Topic::addresses()))
     shares[model::Topic::addresses()] = encode(addresses);
   for (const auto& [topic, affected] : model::affected_topics({before, catalog_}, delta.rows)) {
-    if (!streams_.contains(topic)) continue;
     model::WatchMessage share;
     share.rows = topic_delta({before, catalog_}, topic, affected);
+    // Also without subscribers, because an agent may resume on any server.
+    journal_.add({model::kTableTopics, topic.key}, before.topic_hash(topic), share.rows);
+    if (!streams_.contains(topic)) continue;
     share.topic_hashes = {{topic, catalog_.topic_hash(topic)}};
     shares[topic] = encode(share);
   }
-  return combine(common, shares);
+  return topics_.empty() ? Deliveries() : combine(common, shares);
 }
 
 // Concatenated protobuf messages decode as one, with their lists appended.

@@ -100,6 +100,7 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
 
   net::SharedBytes next_piece() {
     model::WatchMessage message = queue_.front().snapshot->next(hub_.limits_.snapshot_piece_bytes);
+    if (message.kind == model::WatchKind::Delta) message.leader_contact = hub_.source_.leader_contact();
     if (message.kind == model::WatchKind::SnapshotEnd) {
       message.leader_contact = hub_.source_.leader_contact();
       queue_.pop_front();
@@ -168,7 +169,7 @@ void WatchHub::update_mode() {
            error(Code::Conflict, "the replication mode changed: subscribe again"));
   };
   if (is_on_above(limits_.subscriptions_threshold / 2)) {
-    if (!router_) router_.emplace(catalog_);
+    if (!router_) router_.emplace(catalog_, limits_.history_bytes);
   } else if (router_) {
     end_streams(Feed::Topics);
     router_.reset();

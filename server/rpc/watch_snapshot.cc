@@ -9,6 +9,7 @@ WatchSnapshot::Plan WatchSnapshot::complete(const model::Catalog& catalog) {
 }
 
 model::WatchMessage WatchSnapshot::next(std::size_t bytes_max) {
+  if (!plan_.missed.changes.empty()) return missed_delta();
   model::WatchMessage message;
   message.index = index_;
   if (!std::exchange(begun_, true)) {
@@ -24,6 +25,22 @@ model::WatchMessage WatchSnapshot::next(std::size_t bytes_max) {
     message.hashes = std::move(plan_.hashes);
     message.topic_hashes = std::move(plan_.topic_hashes);
   }
+  return message;
+}
+
+// Each row is sent once, as it is now. The agent drops those that have left its topics.
+model::WatchMessage WatchSnapshot::missed_delta() {
+  std::set<RowKeys::value_type> keys;
+  for (const auto& change : std::exchange(plan_.missed.changes, {}))
+    keys.insert(change->begin(), change->end());
+  model::WatchMessage message;
+  message.kind = model::WatchKind::Delta;
+  message.index = index_;
+  for (const auto& [table, key] : keys)
+    message.rows.push_back(
+        {table, key, (is_catalog_table(table) ? plan_.catalog : plan_.derived).row(table, key)});
+  message.hashes = plan_.hashes;
+  message.topic_hashes = std::move(plan_.held);
   return message;
 }
 

@@ -12,8 +12,12 @@ using model::Presence;
 using model::Topic;
 
 struct Rig {
+  explicit Rig(std::size_t journal_bytes = TopicRouter::kJournalBytesMax)
+      : router(applier.catalog(), journal_bytes) {}
+
   Applier applier;
-  TopicRouter router{applier.catalog()};
+  TopicRouter router;
+  std::size_t resumptions = 0;
   std::map<TopicRouter::StreamId, model::Catalog> replicas;
 
   void verify(const model::Catalog& replica, const model::WatchMessage& message) const {
@@ -27,8 +31,14 @@ struct Rig {
   std::size_t load(TopicRouter::StreamId id, WatchSnapshot::Plan plan) {
     WatchSnapshot snapshot(std::move(plan), applier.index);
     model::WatchMessage message = snapshot.next(100);
+    std::size_t rows = message.rows.size();
+    if (message.kind == model::WatchKind::Delta) {
+      ++resumptions;
+      replicas[id] = *apply_delta(replicas[id], {message.index, message.rows});
+      verify(replicas[id], message);
+      message = snapshot.next(100);
+    }
     model::CatalogLoader loader(replicas[id], message.index, message.kept_tables);
-    std::size_t rows = 0;
     while (message.kind != model::WatchKind::SnapshotEnd) {
       message = snapshot.next(100);
       rows += message.rows.size();
@@ -89,8 +99,8 @@ TEST_CASE("a change reaches only the subscribers of its topics, in one shared me
   EXPECT(replica.node_presence("c") == Presence::Absent);
 }
 
-TEST_CASE("a resumed stream receives only the topics that changed") {
-  Rig rig;
+TEST_CASE("without retained changes, a resumed stream receives only the topics that changed") {
+  Rig rig(0);
   rig.run(registration("a", "web"));
   rig.run(registration("b", "db"));
   const std::vector topics{Topic::service("web"), Topic::service("db")};
@@ -101,6 +111,60 @@ TEST_CASE("a resumed stream receives only the topics that changed") {
   const std::uint64_t web_index = rig.replicas[1].service_health_index("web");
   EXPECT_EQ(rig.subscribe(1, topics), 4);  // the topic, its node and two instances
   EXPECT_EQ(rig.replicas[1].service_health_index("web"), web_index);
+}
+
+TEST_CASE("a resumed stream receives each missed row once, whatever the size of its topics and tables") {
+  Rig rig;
+  for (int i = 0; i < 20; ++i) rig.run(registration(fmt::format("host-{}", i), "web"));
+  const std::vector topics{Topic::service("web")};
+  rig.subscribe(1, topics);
+  rig.router.remove(1);
+  for (const char* tag : {"a", "b", "c"}) {
+    model::RegisterCommand change = registration("host-3", "web");
+    change.services.at(0).tags = {tag};
+    rig.run(change);
+  }
+  EXPECT_EQ(rig.subscribe(1, topics), 1U);
+
+  rig.router.remove(1);
+  rig.run(registration("new", "web"));
+  model::DeregisterCommand removal;
+  removal.node = "host-4";
+  rig.run(removal);
+  EXPECT_EQ(rig.subscribe(1, topics), 6U);  // the node, name and instance of both hosts
+  EXPECT_EQ(rig.resumptions, 2U);
+}
+
+TEST_CASE("a replica that no retained version matches gets a snapshot") {
+  Rig rig;
+  rig.run(registration("a", "web"));
+  Rig other;
+  other.run(registration("a", "web", "web-9"));
+  other.subscribe(1, {Topic::service("web")});
+  rig.replicas[1] = other.replicas[1];
+  rig.run(registration("b", "web"));
+  rig.subscribe(1, {Topic::service("web")});
+  EXPECT_EQ(rig.resumptions, 0U);
+}
+
+TEST_CASE("the journal forgets its oldest changes, and limits what one agent resumes") {
+  const TopicJournal::Subject subject{model::kTableAcl, {}};
+  const auto resumes = [&subject](const TopicJournal& journal, std::uint64_t hash) {
+    MissedRows missed;
+    return journal.collect(subject, hash, missed);
+  };
+  TopicJournal small(4096), many(std::size_t{8} << 20), large(4096);
+  const std::vector<model::RowChange> deletion{{model::kTableAcl, "key", std::nullopt}};
+  for (std::uint64_t hash = 0; hash < 5000; ++hash)
+    for (TopicJournal* journal : {&small, &many}) journal->add(subject, hash, deletion);
+  EXPECT(resumes(small, 4995));
+  EXPECT(!resumes(small, 4900));
+  EXPECT(resumes(many, 1000));
+  EXPECT(!resumes(many, 0));
+  const std::vector<model::RowChange> update{{model::kTableAcl, "key", Bytes(600'000, 'x')}};
+  for (const std::uint64_t hash : {1U, 2U}) large.add(subject, hash, update);
+  EXPECT(resumes(large, 2));
+  EXPECT(!resumes(large, 1));
 }
 
 TEST_CASE("a service that vanished while it was not loaded wakes its blocking queries") {
@@ -143,7 +207,7 @@ std::vector<Topic> draw_topics(Rng& rng, const model::Catalog& catalog) {
 
 TEST_CASE("replicas hold exactly their topics through random changes, subscriptions and outages") {
   Rng rng(7);
-  Rig rig;
+  Rig rig(10'000);  // some outages outlast the journal
   for (int step = 0; step < 50; ++step) rig.run(random_command(rng));
   while (!rig.router.index_addresses(1)) rig.run(random_command(rng));
   std::set<TopicRouter::StreamId> connected;
@@ -166,6 +230,7 @@ TEST_CASE("replicas hold exactly their topics through random changes, subscripti
     for (const TopicRouter::StreamId each : connected)
       REQUIRE_EQ(sim::replica_fault(rig.replicas[each], rig.applier.catalog()), "");
   }
+  EXPECT(rig.resumptions > 10);
 }
 
 }  // namespace mesh::server::topic_router_test

@@ -267,6 +267,29 @@ TEST_CASE("between the two thresholds, an agent keeps its mode on a restarted se
   EXPECT_EQ(rig.open(request)->at(2).topic_hashes.size(), 1);
 }
 
+TEST_CASE("a partial replica resumes with one delta on a server that had no subscribers") {
+  HubRig first, second;
+  for (HubRig* rig : {&first, &second}) {
+    rig->applier.run(model::ReplicationPutCommand{model::Replication::Subscriptions});
+    for (const char* node : {"a", "b", "c"}) rig->applier.run(registration(node, "web"));
+  }
+  const auto loaded = first.subscribe_to("web");
+  std::vector<model::RowChange> rows;
+  for (std::size_t i = 0; i < loaded->messages.size(); ++i) std::ranges::copy(loaded->at(i).rows, std::back_inserter(rows));
+  const model::Catalog replica = model::Catalog().with_snapshot(first.applier.index, rows).value();
+  second.applier.run(registration("a", "web", "web-2"));
+
+  const model::Topic topic = model::Topic::service("web");
+  const auto seen = second.open(
+      {.known_index = replica.index(), .known_hashes = replica.table_hashes(), .topics = {topic}, .known_topics = {{topic, replica.topic_hash(topic)}}});
+  REQUIRE_EQ(seen->kinds(), (Kinds{WatchKind::Delta, WatchKind::SnapshotBegin, WatchKind::SnapshotEnd}));
+  const model::WatchMessage delta = seen->at(0);
+  EXPECT_EQ(delta.rows.size(), 1u);
+  const model::Catalog resumed = replica.with_changes({delta.index, delta.rows}).value();
+  EXPECT(resumed.agrees_with(delta.hashes));
+  EXPECT_EQ(resumed.topic_hash(topic), delta.topic_hashes.at(0).hash);
+}
+
 TEST_CASE("a partial replica hears of an unrelated index only when it asks") {
   HubRig rig;
   rig.applier.run(model::ReplicationPutCommand{model::Replication::Subscriptions});
