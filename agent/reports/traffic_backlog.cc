@@ -106,12 +106,15 @@ model::TrafficReport merge_traffic(std::vector<PairCounts> parts) {
   return report;
 }
 
-void TrafficBacklog::add(std::vector<PairCounts> parts, MonoTime now) {
-  if (parts.empty()) return;
+bool TrafficBacklog::add(std::vector<PairCounts> parts, MonoTime now, bool last) {
+  if (parts.empty() && !announced_ && (sequence_ != 0 || last)) return false;
+  announced_ = !parts.empty() && !last;
   model::TrafficReport report = merge_traffic(std::move(parts));
+  report.continues = announced_;
   report.sender = sender_;
   report.sequence = ++sequence_;
   batches_.push_back({now, std::move(report)});
+  return true;
 }
 
 const model::TrafficReport* TrafficBacklog::next(MonoTime now) {

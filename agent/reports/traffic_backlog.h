@@ -23,8 +23,9 @@ class TrafficBacklog {
  public:
   explicit TrafficBacklog(std::uint64_t sender) : sender_(sender) {}
 
-  // Times must never decrease.
-  void add(std::vector<model::PairCounts> parts, MonoTime now);
+  // Times must never decrease. Returns whether there is a report. One with traffic announces another, unless
+  // it is the `last`. An empty report ends that series, or the series of a previous process.
+  bool add(std::vector<model::PairCounts> parts, MonoTime now, bool last = false);
   // The oldest unacknowledged report within kTrafficBacklogTime, or null. Valid until the next call.
   [[nodiscard]] const model::TrafficReport* next(MonoTime now);
   // Forgets the report that next() returned. REQUIRES one.
@@ -37,6 +38,7 @@ class TrafficBacklog {
   };
   std::uint64_t sender_;
   std::uint64_t sequence_ = 0;
+  bool announced_ = false;
   std::deque<Batch> batches_;  // oldest first
 };
 

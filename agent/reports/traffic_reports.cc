@@ -15,6 +15,7 @@ constexpr const char* kHttpFailuresMetric = "meshd_proxy_http_failures_total";
 constexpr std::array kPairMetrics = {"meshd_proxy_closed_total",         "meshd_proxy_http_requests_total",
                                      "meshd_proxy_grpc_calls_total",     "meshd_proxy_sent_bytes_total",
                                      "meshd_proxy_received_bytes_total", kHttpFailuresMetric};
+constexpr Duration kTrafficCollectPauseMin = milliseconds(100);
 
 }  // namespace
 
@@ -63,7 +64,7 @@ TrafficReports::TrafficReports(net::Loop& loop, net::RpcChannel& servers, Metric
       take_calls_(std::move(take_calls)),
       backlog_(read_be64(net::random_bytes(sizeof(std::uint64_t)))),
       timer_(loop, [this] { collect(); }),
-      retry_timer_(loop, [this] { send(); }),
+      send_timer_(loop, [this] { send(); }),
       flush_timer_(loop, [this] { std::exchange(on_flushed_, nullptr)(); }) {}
 
 void TrafficReports::flush(UniqueFunction<void()> done) {
@@ -84,8 +85,11 @@ void TrafficReports::report(std::vector<model::PairCounts> parts) {
   if (observer_) observer_(parts);
   model::TrafficReport sampled = sampler_.sample(metrics_);
   for (model::PairCounts& pair : sampled.pairs) parts.push_back(std::move(pair));
-  backlog_.add(std::move(parts), loop_.now());
+  const bool last = static_cast<bool>(on_flushed_);
+  // An idle host gets no responses, so it drifts from the leader's schedule.
+  if (!backlog_.add(std::move(parts), loop_.now(), last)) hold_ = {};
   may_retry_ = true;
+  if (hold_ > Duration() && !last) return send_timer_.start_after(hold_);
   send();
 }
 
@@ -93,7 +97,7 @@ void TrafficReports::send() {
   if (call_ != nullptr) return;
   const model::TrafficReport* traffic = backlog_.next(loop_.now());
   if (traffic == nullptr) return end_flush();
-  sent_.add();
+  if (!traffic->pairs.empty()) sent_.add();
   call_ = servers_.call({model::kTrafficReportPath}, encode(*traffic), loop_.now() + model::kTrafficStep / 2,
                         [this](const Result<Bytes>& reply) { on_reply(reply); });
 }
@@ -101,14 +105,17 @@ void TrafficReports::send() {
 void TrafficReports::on_reply(const Result<Bytes>& reply) {
   const std::unique_ptr<net::RpcCall> finished = std::move(call_);
   const auto response = reply.ok() ? decode<model::TrafficReportResponse>(*reply) : reply.error();
-  if (response.ok())
-    timer_.start_after(std::clamp(response->next, model::kTrafficStep / 2, model::kTrafficStep * 2));
-  else
+  if (response.ok()) {
+    const Duration next = std::clamp(response->next, model::kTrafficStep / 2, model::kTrafficStep * 2);
+    hold_ = std::clamp(response->hold, Duration(), model::kTrafficHoldMax);
+    timer_.start_after(std::max<Duration>(next - hold_, kTrafficCollectPauseMin));
+  } else {
     LOG_DEBUG("cannot report traffic to the leader", {"why", response.error()});
+  }
   // A server would refuse an invalid report again.
   if (!reply.ok() && reply.error().code != Code::Invalid && reply.error().code != Code::Unsupported) {
     // Another server may still deliver it before the step closes.
-    if (std::exchange(may_retry_, false)) retry_timer_.start_after(model::kTrafficReportWindow / 4);
+    if (std::exchange(may_retry_, false)) send_timer_.start_after(model::kTrafficReportWindow / 4);
     return end_flush();
   }
   backlog_.acknowledge();

@@ -1,5 +1,5 @@
 // Reports the workers' call tallies and the growth of the proxy's per-pair counters to the leader every 10 s.
-// It sends nothing while the host has no traffic. Unacknowledged reports are repeated before the next.
+// An idle host sends one empty report, and then nothing. Unacknowledged reports are repeated before the next.
 //
 // Thread: the agent loop. The constructor's arguments outlive the object.
 #pragma once
@@ -71,10 +71,11 @@ class TrafficReports final : public AgentService {
   net::CallbackScope callbacks_;
   std::unique_ptr<net::RpcCall> call_;
   std::size_t collecting_ = 0;  // requests to the workers
+  Duration hold_{};             // between collecting and sending, which spreads a large fleet's reports
   bool may_retry_ = false;      // once per collection
   UniqueFunction<void()> on_flushed_;
   net::Timer timer_;  // stopped only before start()
-  net::Timer retry_timer_;
+  net::Timer send_timer_;
   net::Timer flush_timer_;
 };
 

@@ -69,6 +69,10 @@ std::vector<std::string> traffic_warnings(const model::TrafficHistory& history, 
   if (history.truncated)
     warnings.emplace_back(
         "some calls are missing: the history reached a limit, or an agent needs an upgrade");
+  if (history.missing_reports != 0)
+    warnings.push_back(
+        fmt::format("rates may be too low, because reports from hosts were missing or late ({})",
+                    history.missing_reports));
   if (history.filtered) warnings.emplace_back("ACLs hide some of the traffic from this token");
   return warnings;
 }

@@ -101,6 +101,7 @@ void TrafficAggregator::add(const TrafficStep& step) {
     point.recorded += kTrafficStep;
   }
   truncated_ = truncated_ || step.truncated;
+  missing_reports_ += step.missing_reports;
   auto next = rows_.begin();  // steps are sorted like the rows, which saves most lookups
   for (const PairCounts& pair : step.pairs) {
     next = find_row(pair, next);
@@ -174,7 +175,8 @@ TrafficHistory TrafficAggregator::finish() const {
                          .filtered = rights_.filtered(),
                          .truncated = truncated_,
                          .gaps = gaps_,
-                         .extended = true};
+                         .extended = true,
+                         .missing_reports = missing_reports_};
   if (covered_ < window_.to) history.gaps.push_back({covered_, window_.to});
   Point all;
   for (const auto& [start, point] : points_) {

@@ -36,6 +36,7 @@ constexpr std::uint32_t kBusyIdleSteps = 3;
 constexpr std::uint32_t kQuietIdleSteps = 30;
 constexpr std::uint32_t kBusyStepsMax = 8640;
 constexpr Duration kChangeBecomesUsual = hours(24);
+constexpr Duration kUnreportedPairHeld = minutes(5);
 constexpr std::uint8_t kHangSteps = 3;
 constexpr std::size_t kPairOutliersMax = 8;
 constexpr std::size_t kPairFlowsMax = 33;
@@ -49,6 +50,12 @@ float slice_extra(const model::TrafficSlice& slice, model::SliceCount which) {
 }
 
 }  // namespace
+
+bool PairWindow::may_lack_reports(const model::PairCounts& pair, WallTime start) const {
+  if (idle_steps > 0 || start - now_ > kUnreportedPairHeld || pair_column(pair, TrafficColumn::Errors) > 0)
+    return false;
+  return pair.counts.empty() || pair_column(pair, TrafficColumn::Calls) * 2 < calls.usual;
+}
 
 void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_slices) {
   now_ = start;

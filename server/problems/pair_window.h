@@ -16,6 +16,9 @@ class PairWindow {
   // Call it for every recorded step, with empty counts if the pair had no traffic. Without `keep_slices`, the
   // pair's symptoms have no common factors.
   void add(const model::PairCounts& pair, WallTime start, bool keep_slices);
+  // Whether the counts look as if an active pair's reports were missing. If a step does lack reports, do not
+  // add such counts. After some minutes, they are accepted.
+  [[nodiscard]] bool may_lack_reports(const model::PairCounts& pair, WallTime start) const;
 
   // One confirmed symptom, an instance's outage and slowness, or up to two unconfirmed symptoms.
   // The names are left empty.

@@ -339,10 +339,11 @@ void ProblemFinder::add_step(model::TrafficStepPtr step) {
     if (window.statuses.successes() == 0 && window.calls.rise.since + seconds(30) >= step->start &&
         rerouted.contains(names.first))
       window.statuses.inherit(std::min(window.calls.rise.to, rerouted[names.first]));
-    const auto counts = reported.find(&window);
+    const auto found = reported.find(&window);
+    const model::PairCounts& counts = found == reported.end() ? none : *found->second;
     state.slice_count -= window.slice_count();
-    window.add(counts == reported.end() ? none : *counts->second, step->start,
-               state.slice_count < kFinderSlicesMax);
+    if (step->missing_reports == 0 || !window.may_lack_reports(counts, step->start))
+      window.add(counts, step->start, state.slice_count < kFinderSlicesMax);
     state.slice_count += window.slice_count();
     state.inspect(names.first, names.second, window);
   }

@@ -27,6 +27,7 @@ std::string ProblemService::Evaluation::stale_reason(WallTime elected, WallTime 
   if (now - traffic_until > kProblemTrafficAgeMax) return "the leader has no recent traffic data";
   if (after_gap) return "the traffic history has just resumed after a gap";
   if (truncated) return "the traffic history has reached its limit of service pairs";
+  if (lacks_reports) return "traffic reports of some hosts are missing or late";
   return at_limit ? "the leader has reached its limit of problems, findings, failing checks or service pairs"
                   : "";
 }
@@ -47,6 +48,7 @@ struct ProblemService::Evaluator {
       after_gap = traffic_until != WallTime() && step->start != traffic_until;
       traffic_until = step->start + model::kTrafficStep;
       truncated = step->truncated;
+      incomplete_steps = step->missing_reports == 0 ? 0 : incomplete_steps + 1;
       finder.add_step(std::move(step));
     }
     const WallTime since = input.now - kProblemEventPeriod;
@@ -68,7 +70,8 @@ struct ProblemService::Evaluator {
                         !input.catalog.checks_in(model::CheckStatus::Warning).empty();
     const bool at_limit = finder.truncated() || input.hosts.truncated;
     auto& silent = input.hosts.unreported_nodes;
-    return {std::move(problems), std::move(silent), traffic_until, after_gap, truncated, active, at_limit};
+    return {std::move(problems),  std::move(silent), traffic_until, after_gap, truncated, active, at_limit,
+            incomplete_steps >= 2};
   }
 
   ProblemFinder finder;
@@ -77,7 +80,8 @@ struct ProblemService::Evaluator {
   WallTime traffic_until;
   bool after_gap = false;
   bool truncated = false;
-  std::uint64_t history_hash = 0;  // from which `changes` was computed
+  std::size_t incomplete_steps = 0;  // in a row; a crashed host causes one before it is known to be down
+  std::uint64_t history_hash = 0;    // from which `changes` was computed
   std::vector<model::ProblemEvent> changes;
 };
 

@@ -11,11 +11,19 @@ namespace {
 constexpr std::size_t kFlowReportBytesMax = std::size_t{12} << 20;
 constexpr DecodeLimits kFlowReportLimits{.size_max = kFlowReportBytesMax,
                                          .memory_max = 4 * kFlowReportBytesMax};
-constexpr std::size_t kFlowRequestCost = 64;  // in rows, in addition to those of a report
-constexpr std::size_t kFlowReadCost = 1'024;  // the same
+constexpr std::size_t kFlowRequestCost = 8 << 10;  // in bytes, in addition to those of a report
+constexpr std::size_t kFlowReadCost = 128 << 10;  // the same
 constexpr std::size_t kFlowSavedBytesPerSecond = std::size_t{512} << 10;
 
 Error not_flow_leader() { return error(Code::Unavailable, "this server is not the leader"); }
+
+Result<model::FlowReport> decode_flow_report(const EncodedReport<model::FlowReport>& encoded) {
+  MESH_TRY(report, encoded.decoded());
+  if (const std::size_t rows = std::max(report.flows.size(), report.direct.size()); rows > model::kFlowsOfAgentMax)
+    return error(Code::Invalid, "too many flows in one report ({}, limit {})", rows, model::kFlowsOfAgentMax);
+  if (report.ports.size() > kReportedPortsMax) report.ports.resize(kReportedPortsMax);
+  return report;
+}
 
 }  // namespace
 
@@ -25,7 +33,7 @@ FlowService::FlowService(ServiceParts parts, std::string folder)
       save_timer_(parts_.loop, [this] { save(); }) {
   work_.emplace(
       parts_.loop.ref(), thread_,
-      net::WorkQueueOptions{.what = "flow reports and queries", .capacity = kFlowQueuedRowsMax, .window = 4});
+      net::WorkQueueOptions{.what = "flow reports and queries", .capacity = kFlowQueuedBytesMax, .window = 4});
   if (parts_.metrics != nullptr)
     left_out_ = parts_.metrics->counter(
         {"meshd_server_flows_left_out_total",
@@ -41,7 +49,7 @@ FlowService::~FlowService() {
 
 // A report replaces the host's earlier rows, so it may be repeated.
 void FlowService::serve(RpcService& rpc) {
-  rpc.add<model::FlowReport>(
+  rpc.add<EncodedReport<model::FlowReport>>(
       {model::kFlowReportPath, Wish::ReportTraffic, retry_safe, rpc.leader(), kFlowReportLimits}, this,
       &FlowService::report);
   rpc.add<model::FlowsRequest>({model::kFlowsPath, Wish::ReadCatalog, retry_safe, rpc.leader()}, this,
@@ -81,26 +89,23 @@ void FlowService::open(FlowCopies::File file) {
       });
 }
 
-void FlowService::report(Request<model::FlowReport>& request, net::RpcReply reply) {
+void FlowService::report(Request<EncodedReport<model::FlowReport>>& request, net::RpcReply reply) {
   on_role();
   if (!leads_) return reply.finish(not_flow_leader());
-  model::FlowReport& body = request.message;
-  if (const std::size_t rows = std::max(body.flows.size(), body.direct.size());
-      rows > model::kFlowsOfAgentMax)
-    return reply.finish(
-        error(Code::Invalid, "too many flows in one report ({}, limit {})", rows, model::kFlowsOfAgentMax));
-  if (body.ports.size() > kReportedPortsMax) body.ports.resize(kReportedPortsMax);
   const Caller& caller = request.caller;
   const std::string node_id = caller.node_id.empty() ? parts_.node_id : caller.node_id;
   auto ticket =
-      work_->reserve(node_id, kFlowRequestCost + body.flows.size() + body.direct.size() + body.ports.size());
+      work_->reserve(node_id, kFlowRequestCost + request.message.body.size());
   if (!ticket.ok()) return reply.finish(ticket.error());
   auto job = [ledger = ledger_, node_id, restricted = caller.kind == net::RpcPeer::Kind::Agent,
-              rows = std::move(body), now = context()]() mutable {
+              encoded = std::move(request.message), now = context()]() -> Result<FlowLedger::Accepted> {
+    MESH_TRY(rows, decode_flow_report(encoded));
     return ledger->report(node_id, restricted, std::move(rows), now);
   };
   work_->submit(std::move(*ticket), std::move(job),
-                [this, done = std::move(reply)](const FlowLedger::Accepted& accepted) mutable {
+                [this, done = std::move(reply)](const Result<FlowLedger::Accepted>& result) mutable {
+                  if (!result.ok()) return done.finish(result.error());
+                  const FlowLedger::Accepted& accepted = *result;
                   done.finish(encode(accepted.response));
                   left_out_.add(accepted.dropped);
                   if (!leads_ || accepted.response.wants_all) return;

@@ -1,7 +1,7 @@
 // Records who calls whom in the mesh. The agents report to the leader (agent/reports/flow_history.h), which
 // merges their rows and saves the record. Every server stores a copy.
 //
-// Thread: the raft loop. The ledger is on a dedicated thread.
+// Thread: the raft loop. A dedicated thread decodes the reports and has the ledger.
 #pragma once
 
 #include <memory>
@@ -12,12 +12,13 @@
 #include "net/loop/timer.h"
 #include "net/loop/work_queue.h"
 #include "server/rpc/service_parts.h"
+#include "server/traffic/encoded_report.h"
 #include "server/traffic/flow_copies.h"
 #include "server/traffic/flow_ledger.h"
 
 namespace mesh::server {
 
-inline constexpr std::size_t kFlowQueuedRowsMax = 262'144;  // of the reports that wait for the ledger
+inline constexpr std::size_t kFlowQueuedBytesMax = std::size_t{32} << 20;  // of the reports that wait for the ledger
 inline constexpr Duration kFlowSaveDelay = seconds(2);      // after a new row; longer for a large record
 inline constexpr Duration kFlowSaveEvery = minutes(1);      // if only counts and times have changed
 
@@ -32,7 +33,7 @@ class FlowService final : public Service {
   void on_role() override;
 
  private:
-  void report(Request<model::FlowReport>& request, net::RpcReply reply);
+  void report(Request<EncodedReport<model::FlowReport>>& request, net::RpcReply reply);
   void read(Request<model::FlowsRequest>& request, net::RpcReply reply);
   void open(FlowCopies::File file);
   void schedule_save(Duration delay);

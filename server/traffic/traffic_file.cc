@@ -144,7 +144,9 @@ Bytes encode_traffic_file(const model::TrafficStep& step) {
     StepWriter out;
     out.wire.varint(static_cast<std::uint64_t>(step.start.time_since_epoch().count()));
     out.wire.varint(step.recorded);
-    out.wire.varint(step.truncated || pairs.size() < step.pairs.size() ? 1 : 0);
+    // Releases up to 0.4.0 read any value but zero as `truncated`.
+    const bool truncated = step.truncated || pairs.size() < step.pairs.size();
+    out.wire.varint(std::uint64_t{step.missing_reports} << 1 | (truncated ? 1U : 0U));
     out.wire.varint(pairs.size());
     for (const model::PairCounts* pair : pairs) {
       out.name(pair->source);
@@ -170,7 +172,9 @@ Result<model::TrafficStep> decode_traffic_file(ByteView file, TrafficDetail deta
   model::TrafficStep step;
   step.start = WallTime(Duration(static_cast<std::int64_t>(in.wire.varint())));
   step.recorded = in.wire.varint();
-  step.truncated = in.wire.varint() != 0;
+  const std::uint64_t losses = in.wire.varint();
+  step.truncated = (losses & 1) != 0;
+  step.missing_reports = static_cast<std::uint32_t>(losses >> 1);
   step.pairs.resize(in.below(model::kTrafficPairsMax + 1));
   for (model::PairCounts& pair : step.pairs) {
     pair.source = in.name();

@@ -1,18 +1,14 @@
 #include "server/traffic/traffic_service.h"
 
 #include "base/clock.h"
-#include "base/hash.h"
-#include "model/identity/token.h"
-#include "model/names.h"
-#include "model/peering/service_key.h"
-#include "model/policy/authorize.h"
-#include "model/telemetry/flow.h"
+#include "server/state/members.h"
 
 namespace mesh::server {
 namespace {
 
 constexpr DecodeLimits kTrafficReportLimits{.size_max = std::size_t{2} << 20,
                                             .memory_max = std::size_t{8} << 20};
+constexpr std::size_t kTrafficReportCost = 1024;  // in the queue, in addition to its bytes
 
 constexpr Duration kTrafficPullTimeout = seconds(30);  // the leader holds a pull until it has a new step
 constexpr Duration kTrafficPullRetry = seconds(2);
@@ -23,21 +19,6 @@ constexpr std::size_t kTrafficUnpacedPairsMax = 100;
 
 Error not_traffic_leader() { return error(Code::Unavailable, "this server is not the leader"); }
 
-// An agent may report a pair only if it could host one of its ends.
-bool may_report_pair(const Caller& caller, const model::PairCounts& pair) {
-  const std::string_view source = model::to_read_endpoint(pair.source).name;
-  const model::ServiceKey destination = model::ServiceKey::parse(pair.destination);
-  if (!model::is_valid_caller(pair.source) || !model::is_valid_caller(pair.destination) ||
-      model::is_node_source(destination.name))
-    return false;
-  if (caller.kind != net::RpcPeer::Kind::Agent) return true;
-  if (destination.is_local() && model::service_allowed(caller.member->services, pair.destination))
-    return true;
-  if (model::is_peer_key(pair.source)) return false;
-  return model::is_node_source(pair.source) ? model::same_name(source, caller.member->name)
-                                            : model::service_allowed(caller.member->services, source);
-}
-
 }  // namespace
 
 TrafficService::TrafficService(ServiceParts parts, std::string folder)
@@ -45,6 +26,10 @@ TrafficService::TrafficService(ServiceParts parts, std::string folder)
       store_(std::make_shared<TrafficStore>(std::move(folder))),
       timer_(parts_.loop, [this] { on_timer(); }),
       pace_timer_(parts_.loop, [this] { on_pace_timer(); }) {
+  if (parts_.metrics != nullptr)
+    missing_ =
+        parts_.metrics->counter({"meshd_server_traffic_reports_missing_total",
+                                 "Traffic reports that this leader lacked when it closed their step."});
   auto job = [store = store_] {
     store->open();
     return true;
@@ -59,7 +44,7 @@ TrafficService::TrafficService(ServiceParts parts, std::string folder)
 void TrafficService::serve(RpcService& rpc) {
   rpc.add<model::TrafficQuery>({model::kTrafficHistoryPath, Wish::ReadCatalog, retry_safe, rpc.leader()},
                                this, &TrafficService::history);
-  rpc.add<model::TrafficReport>(
+  rpc.add<EncodedReport<model::TrafficReport>>(
       {model::kTrafficReportPath, Wish::ReportTraffic, retry_unsafe, rpc.leader(), kTrafficReportLimits},
       this, &TrafficService::report);
   rpc.add<TrafficPull>({kTrafficPullPath, Wish::ReadCatalog, retry_safe, rpc.any_server()}, this,
@@ -111,19 +96,17 @@ void TrafficService::on_role() {
   const std::pair<std::uint64_t, raft::ServerId> leadership(parts_.host.core().term().value(),
                                                             parts_.host.core().leader());
   const bool leads = parts_.host.is_leader();
-  if (std::exchange(leadership_, leadership) == leadership && leads == (table_ != nullptr)) return;
-  table_ = leads ? std::make_shared<FairTrafficTable>() : nullptr;
-  filter_ = {};
-  queued_.clear();
-  queued_rows_ = 0;
+  if (std::exchange(leadership_, leadership) == leadership && leads == (intake_ != nullptr)) return;
+  intake_.reset();
+  shed_.clear();
   call_.reset();
   position_ = {};
   if (leads) {
-    open_step();
+    open_step(Duration::zero());
     until_ = open_start_;
     elected_at_ = parts_.loop.now();
     // The reports that are still due describe the previous step.
-    filter_.start_at(std::max(elected_at_, close_at_ - model::kTrafficStep));
+    intake_ = std::make_shared<TrafficIntake>(std::max(elected_at_, close_at_ - model::kTrafficStep));
   } else {
     timer_.start_after(Duration::zero());
   }
@@ -132,14 +115,14 @@ void TrafficService::on_role() {
 
 void TrafficService::on_timer() {
   if (replaying_) return timer_.start_after(kTrafficReplayPoll);
-  if (table_ != nullptr) return close_step();
+  if (intake_ != nullptr) return close_step();
   if (position_.after.empty()) return seek(parts_.clock.now());
   pull();
 }
 
 void TrafficService::history(Request<model::TrafficQuery>& request, net::RpcReply reply) {
   on_role();
-  if (table_ == nullptr) return reply.finish(not_traffic_leader());
+  if (intake_ == nullptr) return reply.finish(not_traffic_leader());
   if (std::min(request.message.from, request.message.to) < WallTime())
     return reply.finish(error(Code::Invalid, "from and to must not be before 1970"));
   auto ticket = disk_.reserve(request.caller.node_id);
@@ -152,59 +135,46 @@ void TrafficService::history(Request<model::TrafficQuery>& request, net::RpcRepl
                [reply = std::move(reply)](Bytes response) mutable { reply.finish(std::move(response)); });
 }
 
-Result<model::TrafficReportResponse> TrafficService::report(Request<model::TrafficReport>& request) {
+void TrafficService::report(Request<EncodedReport<model::TrafficReport>>& request, net::RpcReply reply) {
   on_role();
-  if (table_ == nullptr) return not_traffic_leader();
+  if (intake_ == nullptr) return reply.finish(not_traffic_leader());
   const Caller& caller = request.caller;
-  std::vector<model::PairCounts>& pairs = request.message.pairs;
-  if (pairs.size() > model::kTrafficReportPairsMax)
-    return error(Code::Invalid, "too many pairs in one report ({}, limit {})", pairs.size(),
-                 model::kTrafficReportPairsMax);
-  QueuedReport& own = queued_[caller.node_id];
-  if (queued_rows_ + own.rows >= kTrafficQueuedRowsMax)  // a member may queue as much as it leaves free
-    return error(Code::Overloaded, "too many traffic reports are queued");
-  if (!filter_.admit(caller.node_id, request.message, parts_.loop.now())) pairs.clear();
-  for (model::PairCounts& pair : pairs) {
-    if (!may_report_pair(caller, pair)) continue;
-    sanitize_pair(pair,
-                  caller.member == nullptr ? std::string_view() : std::string_view(caller.member->name));
-    own.rows += 1 + pair.slices.size();
-    queued_rows_ += 1 + pair.slices.size();
-    own.report.pairs.push_back(pair);  // a copy, without the capacity of what was removed
-    pair = {};
+  auto ticket = cpu_.reserve(caller.node_id, kTrafficReportCost + request.message.body.size());
+  if (!ticket.ok()) {
+    shed_.insert(caller.node_id);
+    return reply.finish(ticket.error());
   }
-  flush();
-  // Align the agent with this server's steps, and spread the agents over half of the window.
-  const auto spread = static_cast<std::uint64_t>(model::kTrafficReportWindow.count() / 2);
-  const Duration offset(static_cast<std::int64_t>(xxh3_64(caller.node_id) % spread));
-  const Duration half = model::kTrafficStep / 2;
-  const Duration late = (parts_.clock.now().time_since_epoch() + half) % model::kTrafficStep - half;
-  return model::TrafficReportResponse{model::kTrafficStep - late + offset};
-}
-
-void TrafficService::flush() {
-  if (merging_ == 0) merge_queued();
-}
-
-void TrafficService::merge_queued() {
-  if (queued_.empty()) return;
-  ++merging_;
-  queued_rows_ = 0;
-  auto job = [table = table_, batch = std::exchange(queued_, {})] {
-    for (const auto& [member, queued] : batch) table->add(member, queued.report);
-    return true;
+  shed_.erase(caller.node_id);
+  const auto schedule = next_traffic_report(caller.node_id, hold_range_, parts_.clock.now());
+  const MonoTime now = parts_.loop.now();
+  const MonoTime due = now + schedule.next;
+  TrafficIntake::Arrival arrival{.node_id = caller.node_id,
+                                 .restricted = caller.kind == net::RpcPeer::Kind::Agent,
+                                 .received = now,
+                                 .next_due = due};
+  if (caller.member != nullptr)
+    arrival.member = parts_.state().members().share(caller.member->node_id.text());
+  auto job = [intake = intake_, from = std::move(arrival), encoded = std::move(request.message)]() -> Status {
+    MESH_TRY(traffic, encoded.decoded());
+    return intake->add(from, std::move(traffic));
   };
-  cpu_.run(std::move(job), [this](bool) {
-    --merging_;
-    flush();
-  });
+  cpu_.submit(std::move(*ticket), std::move(job),
+              [this, due, hold = schedule.hold, done = std::move(reply)](const Status& added) mutable {
+                if (!added.ok()) return done.finish(added.error());
+                done.finish(encode(model::TrafficReportResponse{due - parts_.loop.now(), hold}));
+              });
 }
 
 // The wall clock only names a step, and a monotonic timer closes it. A clock jump thus affects one step.
-void TrafficService::open_step() {
+// `lag` is that of the previous step.
+void TrafficService::open_step(Duration lag) {
+  const State& state = parts_.state();
+  const Duration range = traffic_hold_range(std::min(state.members().size(), state.catalog().node_count()));
+  close_lag_ = std::max(std::exchange(hold_range_, range), range);
   const WallTime now = parts_.clock.now();
-  open_start_ = model::traffic_step_start(now);
-  close_at_ = parts_.loop.now() + (open_start_ + model::kTrafficStep + model::kTrafficReportWindow - now);
+  open_start_ = model::traffic_step_start(now - lag);
+  close_at_ = parts_.loop.now() + close_lag_ +
+              (open_start_ + model::kTrafficStep + model::kTrafficReportWindow - now);
   timer_.start_at(close_at_);
 }
 
@@ -212,23 +182,24 @@ void TrafficService::close_step() {
   const MonoTime now = parts_.loop.now();
   // After a stall, the reports do not belong to this step.
   const bool stalled = now - close_at_ > model::kTrafficStep;
-  const bool warming_up = close_at_ - model::kTrafficReportWindow - elected_at_ <= kTrafficWarmUp;
+  const bool warming_up =
+      close_at_ - close_lag_ - model::kTrafficReportWindow - elected_at_ <= kTrafficWarmUp;
   const bool is_gap = stalled || (warming_up && covered_ && !covered_(open_start_));
-  if (is_gap) {
-    filter_.start_at(now);
-    until_ = open_start_ + model::kTrafficStep;
-  }
-  filter_.expire(now);
-  merge_queued();
-  auto job = [table = table_, start = open_start_] {
-    return std::make_shared<const model::TrafficStep>(table->close(start));
+  if (is_gap) until_ = open_start_ + model::kTrafficStep;
+  auto is_up = [state = parts_.state(), own = parts_.node_id](const std::string& node_id) {
+    return !is_down(state, model::NodeId(node_id.empty() ? own : node_id));
+  };
+  TrafficIntake::Closing closing{open_start_, now, is_gap, std::exchange(shed_, {}), std::move(is_up)};
+  auto job = [intake = intake_, how = std::move(closing)] {
+    return std::make_shared<const model::TrafficStep>(intake->close(how));
   };
   cpu_.run(std::move(job), [this, is_gap](const model::TrafficStepPtr& step) {
     if (is_gap) return;
+    missing_.add(step->missing_reports);
     record(step);
     publish(step);
   });
-  open_step();
+  open_step(close_lag_);
 }
 
 void TrafficService::record(const model::TrafficStepPtr& step) {
@@ -252,14 +223,14 @@ void TrafficService::on_pull(Request<TrafficPull>& request, net::RpcReply reply)
 }
 
 void TrafficService::send_next(const std::string& follower, WaitingPull waiting) {
-  if (table_ == nullptr) return waiting.reply.finish(not_traffic_leader());
+  if (intake_ == nullptr) return waiting.reply.finish(not_traffic_leader());
   auto job = [store = store_, position = waiting.pull, until = until_] {
     return store->next(position, until);
   };
   auto then = [this, follower, until = until_,
                held = std::move(waiting)](const std::optional<TrafficPullResponse>& next) mutable {
     if (next) return held.reply.finish(encode(*next));
-    if (table_ == nullptr || until != until_) return send_next(follower, std::move(held));
+    if (intake_ == nullptr || until != until_) return send_next(follower, std::move(held));
     if (auto previous = waiting_.extract(follower))
       previous.mapped().reply.finish(error(Code::Unavailable, "a newer request replaced this one"));
     waiting_.emplace(follower, std::move(held));
@@ -275,7 +246,7 @@ void TrafficService::wake_followers() {
 void TrafficService::seek(WallTime until) {
   disk_.run([store = store_, until] { return store->position(until); },
             [this, leadership = leadership_](TrafficPull position) {
-              if (leadership != leadership_ || table_ != nullptr) return;
+              if (leadership != leadership_ || intake_ != nullptr) return;
               position_ = std::move(position);
               pull();
             });
@@ -302,7 +273,7 @@ void TrafficService::on_pulled(const Result<Bytes>& reply) {
       [store = store_, file = std::move(*response)]() mutable { return store->accept(std::move(file)); },
       [this, leadership = leadership_](const model::TrafficStepPtr& step) {
         publish_paced(step, [this, leadership] {
-          if (leadership == leadership_ && table_ == nullptr) pull();
+          if (leadership == leadership_ && intake_ == nullptr) pull();
         });
       });
 }

@@ -1,7 +1,7 @@
 // Records and serves the traffic history. The leader merges the agents' reports into steps, the followers
 // pull the closed steps from it, and every server stores them.
 //
-// Thread: the raft loop. The open step is on the CPU pool, and the store on the blocking pool.
+// Thread: the raft loop. Reports are decoded and merged on a dedicated thread, and the store has another.
 #pragma once
 
 #include "model/problems/probe_permits.h"
@@ -9,14 +9,14 @@
 #include "net/loop/timer.h"
 #include "net/loop/work_queue.h"
 #include "server/rpc/service_parts.h"
-#include "server/traffic/fair_traffic_table.h"
-#include "server/traffic/report_filter.h"
+#include "server/traffic/encoded_report.h"
+#include "server/traffic/traffic_intake.h"
 #include "server/traffic/traffic_store.h"
 
 namespace mesh::server {
 
 inline constexpr std::size_t kTrafficReadsMax = 32;
-inline constexpr std::size_t kTrafficQueuedRowsMax = 131'072;  // pairs and slices
+inline constexpr std::size_t kTrafficQueuedBytesMax = std::size_t{32} << 20;  // of encoded reports
 inline constexpr std::size_t kTrafficQueuedStepsMax = 3;
 inline constexpr Duration kTrafficReplayPeriod = minutes(15);
 inline constexpr Duration kTrafficWarmUp = seconds(20);  // for the agents to reach a new leader
@@ -36,10 +36,6 @@ class TrafficService final : public Service {
   void set_coverage_check(UniqueFunction<bool(WallTime)> covered) { covered_ = std::move(covered); }
 
  private:
-  struct QueuedReport {
-    model::TrafficReport report;
-    std::size_t rows = 0;
-  };
   struct PacedStep {
     std::weak_ptr<const model::TrafficStep> step;
     MonoTime deadline;
@@ -58,11 +54,9 @@ class TrafficService final : public Service {
 
   // As the leader.
   void history(Request<model::TrafficQuery>& request, net::RpcReply reply);
-  [[nodiscard]] Result<model::TrafficReportResponse> report(Request<model::TrafficReport>& request);
+  void report(Request<EncodedReport<model::TrafficReport>>& request, net::RpcReply reply);
   [[nodiscard]] Status permit_probe(Request<model::ProblemsRequest>& request);
-  void flush();
-  void merge_queued();
-  void open_step();
+  void open_step(Duration lag);
   void close_step();
   void record(const model::TrafficStepPtr& step);
   void on_pull(Request<TrafficPull>& request, net::RpcReply reply);
@@ -82,16 +76,17 @@ class TrafficService final : public Service {
   PacedStep paced_{};
   std::pair<std::uint64_t, raft::ServerId> leadership_{};  // the term and its leader
 
-  std::shared_ptr<FairTrafficTable> table_;  // null unless this server is the leader
+  std::shared_ptr<TrafficIntake>
+      intake_;  // null unless this server is the leader; used by the jobs of `cpu_`
   WallTime open_start_{};
   MonoTime close_at_{};
+  Duration hold_range_{};  // for the reports that are scheduled during the open step
+  Duration close_lag_{};   // by which holds delay the closing of that step
   MonoTime elected_at_{};
-  TrafficReportFilter filter_;
   model::ProbePermits probes_;
-  WallTime until_{};                            // the end of the last stored step or gap
-  std::map<std::string, QueuedReport> queued_;  // by member
-  std::size_t queued_rows_ = 0;
-  std::size_t merging_ = 0;                     // batches of reports
+  WallTime until_{};            // the end of the last stored step or gap
+  std::set<std::string> shed_;  // the members whose latest report in the open step was rejected
+  Counter missing_;
   std::size_t recording_ = 0;                   // steps
   std::map<std::string, WaitingPull> waiting_;  // by follower
 
@@ -103,7 +98,9 @@ class TrafficService final : public Service {
   // The allocator retains each thread's peak, so in a shared pool every thread would keep a step's memory.
   net::WorkerPool cpu_thread_{"traffic", 1};
   net::WorkerPool disk_thread_{"traffic-disk", 1};
-  net::WorkQueue cpu_{parts_.loop.ref(), cpu_thread_};
+  net::WorkQueue cpu_{parts_.loop.ref(),
+                      cpu_thread_,
+                      {.what = "traffic reports", .capacity = kTrafficQueuedBytesMax, .window = 32}};
   net::WorkQueue disk_{
       parts_.loop.ref(), disk_thread_, {.what = "traffic queries", .capacity = kTrafficReadsMax}};
 };

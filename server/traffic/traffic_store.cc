@@ -127,6 +127,7 @@ void TrafficStore::roll_up(std::size_t tier, WallTime now) {
   TrafficMerger merger;
   std::uint64_t recorded = 0;
   bool truncated = false;
+  std::uint32_t missing_reports = 0;
   for (auto part = parts.lower_bound(start); part != end; ++part) {
     const auto step = load(tier - 1, part->first, TrafficDetail::Pairs);
     if (!step.ok()) continue;
@@ -138,10 +139,12 @@ void TrafficStore::roll_up(std::size_t tier, WallTime now) {
                              });
     recorded |= step->recorded << ((step->start - start) / model::kTrafficStep);
     truncated = truncated || step->truncated || !sliced.ok();
+    missing_reports += step->missing_reports;
   }
   model::TrafficStep total = merger.take();
   total.start = start;
   total.recorded = recorded;
+  total.missing_reports = missing_reports;
   total.truncated = total.truncated || truncated;
   put(tier, start, encode_traffic_file(total), now);
 }

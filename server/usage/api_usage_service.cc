@@ -9,6 +9,9 @@ namespace {
 
 constexpr DecodeLimits kApiTrafficLimits{.size_max = std::size_t{8} << 20,
                                          .memory_max = std::size_t{16} << 20};
+// In the queue. A report also costs its bytes.
+constexpr std::size_t kApiReportCost = 8 << 10;
+constexpr std::size_t kApiQueryCost = 64 << 10;
 
 model::ConsumerUsage consumer_usage(const State& state, const model::ConfigEntry& provider,
                                     const model::ApiConsumer& consumer, WallTime now) {
@@ -55,57 +58,30 @@ void add_consumer_usage(const State& state, const model::ApiUsageQuery& query,
   }
 }
 
-}  // namespace
-
-// Members may read all of this data. The agent checks its client's token.
-void ApiUsageService::serve(RpcService& rpc) {
-  rpc.add<model::ApiTrafficReport>(
-      {model::kApiTrafficReportPath, Wish::ReportTraffic, retry_unsafe, rpc.leader(), kApiTrafficLimits},
-      this, &ApiUsageService::report);
-  rpc.add<model::ApiUsageQuery>({model::kApiUsagePath, Wish::ReadCatalog, retry_safe, rpc.leader()}, this,
-                                &ApiUsageService::read);
-}
-
-void ApiUsageService::on_role() {
-  if (!parts_.host.is_leader())
-    window_.reset();
-  else if (!window_)
-    window_.emplace(parts_.loop.now());
-}
-
-void ApiUsageService::report(Request<model::ApiTrafficReport>& request, net::RpcReply reply) {
-  on_role();
-  if (!window_) return reply.finish(error(Code::Unavailable, "this server is not the leader"));
-  auto& rows = request.message.rows;
+// Removes the rows that the host may not report.
+Status validate_api_traffic(const State& state, const std::string& node_id,
+                            ListOf<model::ApiTrafficRow>& rows) {
   if (rows.size() > model::kApiTrafficRowsMax)
-    return reply.finish(error(Code::Invalid, "a report has {} rows; the limit is {}", rows.size(),
-                              model::kApiTrafficRowsMax));
-  const model::Catalog& catalog = parts_.state().catalog();
-  const std::set<std::string> providers =
-      providers_metered_on(parts_.state(), request.peer.id.empty() ? parts_.node_id : request.peer.id);
+    return error(Code::Invalid, "a report has {} rows; the limit is {}", rows.size(),
+                 model::kApiTrafficRowsMax);
+  const std::set<std::string> providers = providers_metered_on(state, node_id);
   std::erase_if(rows, [&](const model::ApiTrafficRow& row) {
     if (row.name.size() > model::kApiOperationBytesMax) return true;
     return row.is_consumer ? !providers.contains(row.entry)
-                           : catalog.config_entry(model::ConfigKind::OpenApi, row.entry) == nullptr;
+                           : state.catalog().config_entry(model::ConfigKind::OpenApi, row.entry) == nullptr;
   });
-  window_->add(request.message, parts_.loop.now());
-  reply.finish(Bytes());
+  return {};
 }
 
-Result<model::ApiUsage> ApiUsageService::read(const Request<model::ApiUsageQuery>& request) {
-  on_role();
-  if (!window_ || !parts_.host.serves()) return error(Code::Unavailable, "this server is not the leader");
-  const model::ApiUsageQuery& query = request.message;
-  const State& state = parts_.state();
+Result<model::ApiUsage> read_api_usage(const State& state, const ApiTrafficWindow& window,
+                                       const model::ApiUsageQuery& query, MonoTime now, WallTime time) {
   const auto check_exists = [&state](model::ConfigKind kind, const std::string& name) -> Status {
     if (name.empty() || state.catalog().config_entry(kind, name) != nullptr) return {};
     return error(Code::NotFound, "{} does not exist", model::config_name(kind, name));
   };
   MESH_TRY_STATUS(check_exists(model::ConfigKind::OpenApi, query.api));
   MESH_TRY_STATUS(check_exists(model::ConfigKind::JwtProvider, query.provider));
-  const MonoTime now = parts_.loop.now();
-  const auto traffic = window_->sum(std::clamp(query.since, Duration{}, model::kApiTrafficPeriodMax), now);
-  const WallTime time = std::max(parts_.clock.now(), state.time());
+  const auto traffic = window.sum(std::clamp(query.since, Duration{}, model::kApiTrafficPeriodMax), now);
   model::ApiUsage usage{.from = time - (now - traffic.from),
                         .to = time,
                         .day_ends = model::end_of_day(time),
@@ -119,6 +95,62 @@ Result<model::ApiUsage> ApiUsageService::read(const Request<model::ApiUsageQuery
   }
   add_consumer_usage(state, query, traffic, usage);
   return usage;
+}
+
+}  // namespace
+
+// Members may read all of this data. The agent checks its client's token.
+void ApiUsageService::serve(RpcService& rpc) {
+  rpc.add<EncodedReport<model::ApiTrafficReport>>(
+      {model::kApiTrafficReportPath, Wish::ReportTraffic, retry_unsafe, rpc.leader(), kApiTrafficLimits},
+      this, &ApiUsageService::report);
+  rpc.add<model::ApiUsageQuery>({model::kApiUsagePath, Wish::ReadCatalog, retry_safe, rpc.leader()}, this,
+                                &ApiUsageService::read);
+}
+
+void ApiUsageService::on_role() {
+  if (!parts_.host.is_leader())
+    window_.reset();
+  else if (!window_)
+    window_ = std::make_shared<ApiTrafficWindow>(parts_.loop.now());
+}
+
+void ApiUsageService::respond(const AnyRequest& request, std::size_t cost,
+                              UniqueFunction<Result<Bytes>()> job, net::RpcReply reply) {
+  auto ticket = work_.reserve(request.caller.node_id, cost);
+  if (!ticket.ok()) return reply.finish(ticket.error());
+  work_.submit(std::move(*ticket), std::move(job), [done = std::move(reply)](Result<Bytes> response) mutable {
+    done.finish(std::move(response));
+  });
+}
+
+// If a report is rejected, the agent marks its next one as truncated.
+void ApiUsageService::report(Request<EncodedReport<model::ApiTrafficReport>>& request, net::RpcReply reply) {
+  on_role();
+  if (!window_) return reply.finish(error(Code::Unavailable, "this server is not the leader"));
+  const std::size_t cost = kApiReportCost + request.message.body.size();
+  auto job = [window = window_, state = parts_.state(), encoded = std::move(request.message),
+              node_id = request.peer.id.empty() ? parts_.node_id : request.peer.id,
+              now = parts_.loop.now()]() -> Result<Bytes> {
+    MESH_TRY(traffic, encoded.decoded());
+    MESH_TRY_STATUS(validate_api_traffic(state, node_id, traffic.rows));
+    window->add(traffic, now);
+    return Bytes();
+  };
+  respond(request, cost, std::move(job), std::move(reply));
+}
+
+void ApiUsageService::read(Request<model::ApiUsageQuery>& request, net::RpcReply reply) {
+  on_role();
+  if (!window_ || !parts_.host.serves())
+    return reply.finish(error(Code::Unavailable, "this server is not the leader"));
+  auto job = [window = window_, state = parts_.state(), query = std::move(request.message),
+              now = parts_.loop.now(),
+              time = std::max(parts_.clock.now(), parts_.state().time())]() -> Result<Bytes> {
+    MESH_TRY(usage, read_api_usage(state, *window, query, now, time));
+    return encode(usage);
+  };
+  respond(request, kApiQueryCost, std::move(job), std::move(reply));
 }
 
 }  // namespace mesh::server

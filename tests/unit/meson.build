@@ -167,6 +167,7 @@ unit_server = executable('unit_server',
   'server/membership/node_health_test.cc', 'server/rpc/peer_test.cc', 'server/problems/problem_finder_test.cc', 'server/rpc/policy_change_test.cc', 'server/consensus/raft_host_test.cc', 'server/traffic/rate_shares_test.cc', 'server/consensus/raft_lane_test.cc', 'server/fsm/restore_test.cc', 'server/ca/roots_test.cc',
   'server/backup/backup_test.cc', 'server/membership/reap_plan_test.cc',
   'server/usage/quota_test.cc',
+  'server/traffic/traffic_intake_test.cc',
   'server/backup/save_streams_test.cc', 'server/server_test.cc', 'server/kv/session_service_test.cc', 'server/fsm/sessions_test.cc', 'server/backup/snapshot_folder_test.cc', 'server/consensus/snapshot_transfer_test.cc',
   'server/fsm/state_machine_test.cc', 'server/rpc/watch_hub_test.cc', 'server/rpc/topic_router_test.cc', 'server/traffic/flow_service_test.cc', 'server/traffic/flow_record_test.cc', 'server/traffic/flow_ledger_test.cc', 'server/traffic/direct_join_test.cc', 'server/traffic/fair_traffic_table_test.cc', 'server/traffic/traffic_store_test.cc', 'server/fsm/acl_test.cc', 'server/fsm/history_test.cc', 'server/fsm/txn_test.cc', 'server/fsm/owners_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [server, agent_proxy, unit_test_dep])

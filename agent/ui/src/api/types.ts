@@ -181,6 +181,7 @@ export interface Traffic {
   StepSeconds: number;
   Filtered: boolean;
   Truncated: boolean;
+  MissingReports?: number;
   Total: Rates;
   Pairs: (Rates & Pair)[];
   /** Not part of the response: the pairs that useTraffic() removes because they end at a gateway listener. */

@@ -171,6 +171,10 @@ export function TrafficCharts({ result, service }: { result: Result<Traffic>; se
                 {traffic.Truncated &&
                   "Some service pairs are missing because a traffic history limit was reached."}
               </Notice>
+              <Notice tone="warn">
+                {traffic.MissingReports !== undefined &&
+                  "Rates may be too low, because some hosts' reports were missing or late."}
+              </Notice>
               <div class="charts">
                 {CHARTS.map((spec) => (
                   <Chart

@@ -72,6 +72,24 @@ TEST_CASE("a report is repeated with the same number until it is acknowledged or
   EXPECT_EQ(next(63), "none");
 }
 
+TEST_CASE("a report with traffic announces the next, and an empty one ends the series") {
+  TrafficBacklog backlog(7);
+  const auto add = [&backlog](std::vector<model::PairCounts> parts, bool last = false) -> std::string {
+    if (!backlog.add(std::move(parts), MonoTime(), last)) return "none";
+    const bool continues = backlog.next(MonoTime())->continues;
+    backlog.acknowledge();
+    return continues ? "continues" : "ends";
+  };
+  EXPECT_EQ(add({}, true), "none");
+  EXPECT_EQ(add({}), "ends");  // for a previous process
+  EXPECT_EQ(add({}), "none");
+  EXPECT_EQ(add({counted("api", 1)}), "continues");
+  EXPECT_EQ(add({}), "ends");
+  EXPECT_EQ(add({}), "none");
+  EXPECT_EQ(add({counted("api", 1)}, true), "ends");
+  EXPECT_EQ(add({}), "none");
+}
+
 struct Reporter {
   void flush() {
     flushed = false;
@@ -87,8 +105,11 @@ struct Reporter {
   net::Loop loop{"agent"};
   FakeChannel servers;
   MetricRegistry metrics;
-  TrafficReports reports{loop, servers, metrics,
-                         [](TrafficReports::OnCalls done) { done({counted("api", 5)}); }};
+  TrafficReports reports{loop, servers, metrics, [this](TrafficReports::OnCalls done) {
+                           ++collections;
+                           done({counted("api", 5)});
+                         }};
+  int collections = 0;
   bool flushed = false;
 };
 
@@ -106,6 +127,19 @@ TEST_CASE("a flush delivers the backlog and the latest counts in order") {
   }
   EXPECT(agent.await_flush());
   EXPECT_EQ(agent.calls().size(), 3U);
+}
+
+TEST_CASE("counts are collected before the hold, and a flush does not wait for it") {
+  Reporter agent;
+  agent.reports.start();
+  agent.flush();
+  FakeChannel::answer(*agent.calls().at(0), encode(model::TrafficReportResponse{seconds(7), seconds(7)}));
+  REQUIRE(agent.await_flush());
+  REQUIRE(agent.loop.run_until([&agent] { return agent.collections == 2; }, seconds(30)));
+  EXPECT_EQ(agent.calls().size(), 1U);
+  agent.flush();
+  REQUIRE_EQ(agent.calls().size(), 2U);
+  EXPECT_EQ(decode<model::TrafficReport>(agent.calls()[1]->request).value().sequence, 2U);
 }
 
 TEST_CASE("a failed report is retried before the next step") {

@@ -324,6 +324,22 @@ TEST_CASE("detector: a gateway whose steady calls stop is a problem until they r
   EXPECT(mesh.step().empty());
 }
 
+TEST_CASE("detector: missing reports are neither stopped calls nor a recovery") {
+  Mesh mesh;
+  mesh.configure({.kind = model::ConfigKind::IngressGateway, .name = "edge"});
+  for (int i = 0; i < 20; ++i) mesh.step();
+  const std::string id =
+      mesh.incident([](Call& call) { call.status = call.destination == "mail" ? 500 : 200; }).id;
+  mesh.adjust = [](model::TrafficStep& traffic) { traffic.missing_reports = 1; };
+  for (int i = 0; i < 30; ++i) {
+    REQUIRE_EQ(mesh.step_of({calls_of("edge", "web", i % 2)}).size(), 1U);
+    REQUIRE_EQ(mesh.problems[0].id, id);
+  }
+  // One host that never reports does not hide the state of all pairs permanently.
+  for (int i = 0; i < 4; ++i) mesh.step_of({});
+  EXPECT_EQ(std::ranges::count(mesh.problems, "no-traffic", &model::Problem::rule), 1);
+}
+
 TEST_CASE("detector: requests that hang without a timeout are a problem") {
   Mesh mesh;
   for (int i = 0; i < 5; ++i) mesh.step();

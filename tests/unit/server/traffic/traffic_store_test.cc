@@ -39,6 +39,23 @@ TEST_CASE("a slice's extras are stored in format 1, behind the latencies") {
   EXPECT(decode_traffic_file(file, TrafficDetail::Slices).value() == step);
 }
 
+TEST_CASE("missing reports are stored, and add up in rollups and queries") {
+  const TempDir folder = TempDir::make().value();
+  TrafficStore store(folder.path(), 0);
+  for (std::uint32_t i = 0; i < 3; ++i) {
+    model::TrafficStep step = step_at(kStart + model::kTrafficStep * i);
+    step.missing_reports = i;
+    store.record(step);
+  }
+  const WallTime until = fill(store, kStart + seconds(30), seconds(90));
+  for (const Duration since : {minutes(2), minutes(30)}) {
+    const model::TrafficHistory history = store.query({.since = since}, {}, until);
+    EXPECT_EQ(history.missing_reports, 3U);
+    EXPECT(!history.truncated);
+  }
+  EXPECT_EQ(store.query({.since = minutes(1)}, {}, until).missing_reports, 0U);
+}
+
 TEST_CASE("an oversized step keeps every pair and the slices of failing pairs") {
   model::TrafficStep step = step_at(kStart);
   step.pairs.resize(4000, model::PairCounts(step.pairs[0]));
