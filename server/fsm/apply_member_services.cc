@@ -48,12 +48,12 @@ Status erase_excluded_instances(Transaction& tx, const model::Member& member, bo
 Status revoke_excluded_leaves(Transaction& tx, const model::Member& member) {
   std::vector<model::Leaf> excluded;
   const WallTime unusable_before = is_time_doubtful(tx) ? WallTime() : tx.time() - model::kTlsGraceMax;
-  tx.state().leaves().each({}, [&](const Bytes&, const model::Leaf& leaf) {
-    if (leaf.node_id == member.node_id && !leaf.service.empty() && leaf.not_after >= unusable_before &&
-        !model::service_allowed(member.services, leaf.service) &&
-        tx.catalog().revocations().find(leaf.serial) == nullptr)
-      excluded.push_back(leaf);
-  });
+  for (const model::Leaf* leaf : tx.state().lookups().leaves_of(member.node_id)) {
+    if (!leaf->service.empty() && leaf->not_after >= unusable_before &&
+        !model::service_allowed(member.services, leaf->service) &&
+        tx.catalog().revocations().find(leaf->serial) == nullptr)
+      excluded.push_back(*leaf);
+  }
   for (const model::Leaf& leaf : excluded)
     MESH_TRY_STATUS(revoke_leaf(tx, leaf, "the host may no longer run the service"));
   return {};

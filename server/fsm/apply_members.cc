@@ -17,6 +17,7 @@ constexpr Duration kRemovalKept = kLeafLife + hours(24);
 
 // Release 0.1 discards a catalog cache that has these fields. Neither affects traffic or access.
 void clear_extended_fields(Transaction& tx) {
+  if (!tx.state().lookups().has_extended_rows()) return;
   const model::Catalog before = tx.catalog();
   for (const model::Node* node : before.nodes()) {
     if (!node->coordinate.empty()) {
@@ -34,9 +35,7 @@ void clear_extended_fields(Transaction& tx) {
 }
 
 void erase_expired(Transaction& tx, model::TableId table, WallTime time, std::size_t count_max) {
-  std::vector<Bytes> keys = tx.state().expiries().keys_until(table, time);
-  keys.resize(std::min(keys.size(), count_max));
-  for (Bytes& key : keys) tx.erase(table, std::move(key));
+  for (Bytes& key : tx.state().expiries().keys_until(table, time, count_max)) tx.erase(table, std::move(key));
 }
 
 void prune_leaves(Transaction& tx) {
@@ -60,9 +59,9 @@ void put_leaf(Transaction& tx, model::Leaf leaf) {
 WallTime removal_end(const Transaction& tx, const model::Member& member) {
   WallTime end = *member.revoked_at + kRemovalKept;
   if (!cluster_supports(tx.state(), model::kTimeResetLevel)) return end;
-  const auto& leaves = tx.state().leaves().rows();
-  for (auto it = leaves.lower_bound(model::leaf_key(end, {})); it != leaves.end(); ++it)
-    if (it->second.value->node_id == member.node_id) end = it->second.value->not_after + (kRemovalKept - kLeafLife);
+  const Bytes first_key = model::leaf_key(end, {});
+  for (const model::Leaf* leaf : tx.state().lookups().leaves_of(member.node_id))
+    if (model::leaf_key(leaf->not_after, leaf->serial) >= first_key) end = leaf->not_after + (kRemovalKept - kLeafLife);
   return end;
 }
 

@@ -7,7 +7,6 @@
 #include "model/names.h"
 #include "model/peering/exports.h"
 #include "model/routing/route_chain.h"
-#include "model/service/sidecar.h"
 #include "server/fsm/apply.h"
 #include "server/state/levels.h"
 
@@ -111,8 +110,7 @@ std::set<std::string> possibly_routed_to_peers(Transaction& tx) {
 }
 
 bool may_use_reserved_name(const Transaction& tx, std::string_view service) {
-  const auto takes_tls = [](const model::InstanceView& view) { return view.instance->connect->native || model::direct_address_of(*view.instance) != nullptr; };
-  return cluster_supports(tx.state(), model::kReservedNamesLevel) && std::ranges::any_of(tx.catalog().instances_of(service), takes_tls);
+  return cluster_supports(tx.state(), model::kReservedNamesLevel) && tx.state().port_claims().takes_tls(tx.catalog(), service);
 }
 
 }  // namespace
@@ -136,7 +134,7 @@ void update_mesh_name(Transaction& tx, std::string_view service) {
   model::Name name = existing == nullptr ? model::Name{} : *existing;
   name.service = key;
   name.released_at = runs || routed ? std::nullopt : std::optional(tx.time());
-  if (runs) name.ports = mesh_ports_of(before.instances_of(service));
+  if (runs) name.ports = tx.state().port_claims().ports_of(before, service);
   else if (routed) add_imported_ports(before, name);
   if (existing == nullptr) {
     if (!runs && name.ports.empty()) return;

@@ -6,11 +6,11 @@ namespace {
 
 // Erases the rows that have no counts for this month or the last.
 void drop_old_quota_rows(Transaction& tx, std::uint32_t day) {
-  std::vector<Bytes> old;
-  tx.state().quotas().each({}, [&](const Bytes& key, const model::QuotaRow& row) {
-    if (model::quota_month(row.use.day) + 1 < model::quota_month(day)) old.push_back(key);
-  });
-  for (Bytes& key : old) tx.erase(model::kTableQuotas, std::move(key));
+  std::uint32_t first_kept = day;
+  while (first_kept > 0 && model::quota_month(first_kept - 1) + 1 >= model::quota_month(day)) --first_kept;
+  const WallTime limit(hours(24) * first_kept - Duration(1));
+  for (Bytes& key : tx.state().expiries().keys_until(model::kTableQuotas, limit))
+    tx.erase(model::kTableQuotas, std::move(key));
 }
 
 model::QuotaRow quota_row_or_new(const Transaction& tx, const std::string& key) {

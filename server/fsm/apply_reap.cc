@@ -11,13 +11,9 @@ constexpr std::size_t kEphemeralPrunedMax = 128;
 
 // Below kMemberPruningLevel only.
 void prune_ephemeral_members(Transaction& tx) {
-  std::vector<Bytes> expired;
-  tx.state().members().each({}, [&](const Bytes& id, const model::Member& member) {
-    if (member.ephemeral && member.revoked_at && *member.revoked_at + kRevokedAgentRetention <= tx.time())
-      expired.push_back(id);
-    return expired.size() < kEphemeralPrunedMax;
-  });
-  for (Bytes& id : expired) tx.erase(model::kTableMembers, std::move(id));
+  for (Bytes& id : tx.state().expiries().keys_until(model::kTableMembers, tx.time() - kRevokedAgentRetention,
+                                                    kEphemeralPrunedMax))
+    tx.erase(model::kTableMembers, std::move(id));
 }
 
 // A revoked host can return only by joining again, which checks that it can enforce the rules in effect.

@@ -8,11 +8,7 @@ namespace mesh::server {
 namespace {
 
 Result<model::Leaf> revocable_leaf(const State& state, const std::string& serial) {
-  const model::Leaf* found = nullptr;
-  state.leaves().each({}, [&](const Bytes&, const model::Leaf& leaf) {
-    if (leaf.serial == serial) found = &leaf;
-    return found == nullptr;
-  });
+  const model::Leaf* found = state.lookups().leaf_with_serial(serial);
   if (found == nullptr)
     return error(Code::NotFound,
                  "no unexpired certificate has serial number {}; see 'meshctl certificates list'", serial);

@@ -205,7 +205,8 @@ Status authorize(Caller caller, const State& state, const model::Command& comman
   if (caller.kind == Kind::Agent && !caller.for_token && command.check_update() && is_external_result(*caller.member, state, *command.check_update())) return {};
   const Status permitted = model::permit(caller.rights, state.catalog(), command);
   if (!permitted.ok()) return own ? *own : permitted;
-  MESH_TRY_STATUS(model::check_address_claims(caller.rights, state.catalog(), command));
+  const auto nodes_at = [&state](const std::string& address) { return state.lookups().nodes_at(address); };
+  MESH_TRY_STATUS(model::check_address_claims(caller.rights, state.catalog(), command, nodes_at));
   if (const model::ProblemSilence* silence = command.silence_delete() ? state.silences().find(command.silence_delete()->id) : nullptr)
     return model::permit_silence(caller.rights, *silence);
   for (std::size_t i = 0; command.session_end() && i < command.session_end()->ids.size(); ++i) {

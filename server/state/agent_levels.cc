@@ -141,13 +141,19 @@ std::string hosts_below(const State& state, std::uint32_t level) {
   constexpr std::size_t kHostsNamedMax = 10;
   if (all_members_reach(state, level)) return {};
   std::vector<std::string_view> hosts;
-  state.members().each({}, [&](const Bytes&, const model::Member& member) {
-    if (!member.revoked_at && agent_level(state, member) < level) hosts.emplace_back(member.name);
-  });
+  for (const model::Member* server : state.lookups().server_members())
+    if (agent_level(state, *server) < level) hosts.emplace_back(server->name);
+  std::size_t total = hosts.size();
+  for (const auto& [reported, count] : state.agents_by_level()) {
+    if (std::max(reported, model::kUnreportedAgentLevel) >= level) break;
+    total += static_cast<std::size_t>(count);
+    for (const model::Member* agent : state.lookups().first_agents_at(reported, kHostsNamedMax))
+      hosts.emplace_back(agent->name);
+  }
   if (hosts.empty()) return {};
   std::sort(hosts.begin(), hosts.end());
-  const std::size_t more = hosts.size() - std::min(hosts.size(), kHostsNamedMax);
-  hosts.resize(hosts.size() - more);
+  hosts.resize(std::min(hosts.size(), kHostsNamedMax));
+  const std::size_t more = total - hosts.size();
   return fmt::format("{}{}", fmt::join(hosts, ", "),
                      more == 0 ? "" : fmt::format(" and {} more (see 'meshctl rollout')", more));
 }

@@ -26,7 +26,8 @@ class ExpiryIndex {
   }
 
   // The sorted keys of the table's rows whose time is not after `time`, or the first count_max of them.
-  [[nodiscard]] std::vector<Bytes> keys_until(model::TableId table, WallTime time, std::size_t count_max = SIZE_MAX) const {
+  [[nodiscard]] std::vector<Bytes> keys_until(model::TableId table, WallTime time,
+                                              std::size_t count_max = SIZE_MAX) const {
     std::vector<ByteView> keys;
     for (auto it = rows_.lower_bound(Key(table, WallTime::min(), Bytes())); it != rows_.end(); ++it) {
       const auto& [row_table, row_time, key] = it->first;

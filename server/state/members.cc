@@ -4,7 +4,6 @@
 
 #include "base/bytes.h"
 #include "model/names.h"
-#include "model/policy/authorize.h"
 #include "model/routing/terminating_gateway.h"
 #include "model/rpc/protocol.h"
 #include "net/crypto/crypto.h"
@@ -127,12 +126,7 @@ bool is_reapable(const State& state, const model::Member& member) {
   if (member.kind != model::JoinKind::Agent || member.revoked_at || !is_down(state, member.node_id)) return false;
   if (member.ephemeral) return true;
   // Proxies need the node's row to match its certificate, which is still valid, with rules for node/NAME.
-  const std::string source = model::node_source(member.name);
-  for (const model::Intention* rule : state.catalog().intentions()) {
-    const bool allows_all = rule->action == model::IntentionAction::Allow && rule->permissions.empty() && !rule->jwt;
-    if (!allows_all && model::same_name(rule->source, source)) return false;
-  }
-  return true;
+  return !state.lookups().restricts_node(member.name);
 }
 
 bool follows_time_jump(const State& state, WallTime now) {

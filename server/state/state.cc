@@ -52,6 +52,15 @@ std::optional<WallTime> time_of_row(const T* row, Time T::*time) {
   return row->*time;
 }
 
+std::optional<WallTime> ephemeral_revoked_at(const model::Member* member) {
+  return member != nullptr && member->ephemeral ? member->revoked_at : std::nullopt;
+}
+
+std::optional<WallTime> start_of_quota_day(const model::QuotaRow* row) {
+  if (row == nullptr || row->use.day > model::quota_day(WallTime::max())) return std::nullopt;
+  return WallTime(hours(24) * row->use.day);
+}
+
 std::optional<WallTime> expiry_of(const State& state, const model::RowChange& row) {
   const model::Catalog& catalog = state.catalog();
   switch (row.table_id.value()) {
@@ -65,6 +74,10 @@ std::optional<WallTime> expiry_of(const State& state, const model::RowChange& ro
       return time_of_row(catalog.revocations().find(row.key), &model::Revocation::not_after);
     case model::kTableJoinTokens.value():
       return time_of_row(state.join_token(row.key), &model::JoinToken::expires_at);
+    case model::kTableMembers.value():
+      return ephemeral_revoked_at(state.member(row.key));
+    case model::kTableQuotas.value():
+      return start_of_quota_day(state.quotas().find(row.key));
     default:
       return std::nullopt;
   }
@@ -74,8 +87,36 @@ std::optional<WallTime> expiry_of(const State& state, const model::RowChange& ro
 
 Status State::change(const model::RowChange& row, std::uint64_t index) {
   const std::optional<WallTime> expiry = expiry_of(*this, row);
-  MESH_TRY_STATUS(change_table(row, index));
+  MESH_TRY_STATUS(change_with_indexes(row, index));
   expiries_.replace(row, expiry, expiry_of(*this, row));
+  return {};
+}
+
+Status State::change_with_indexes(const model::RowChange& row, std::uint64_t index) {
+  switch (row.table_id.value()) {
+    case model::kTableNodes.value():
+      return change_indexed(catalog_.node_rows(), row, index);
+    case model::kTableInstances.value():
+      return change_indexed(catalog_.instance_rows(), row, index);
+    case model::kTableIntentions.value():
+      return change_indexed(catalog_.intention_rows(), row, index);
+    case model::kTableMembers.value():
+      return change_indexed(members_, row, index);
+    case model::kTableLeaves.value():
+      return change_indexed(leaves_, row, index);
+    default:
+      return change_table(row, index);
+  }
+}
+
+template <class T>
+Status State::change_indexed(const model::RowTable<T>& table, const model::RowChange& row, std::uint64_t index) {
+  const std::shared_ptr<const T> before = table.share(row.key);
+  MESH_TRY_STATUS(change_table(row, index));
+  const std::shared_ptr<const T> after = table.share(row.key);
+  if (before == after) return {};
+  lookups_.replace(before, after);
+  if constexpr (std::is_same_v<T, model::ServiceInstance>) port_claims_.replace(before, after);
   return {};
 }
 
