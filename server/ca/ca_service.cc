@@ -52,8 +52,29 @@ void CaService::serve(RpcService& rpc) {
       this, &CaService::handle);
 }
 
-void CaService::certificates(const Request<model::CertificatesRequest>& request, net::RpcReply reply) const {
-  reply.finish(encode(list_certificates(parts_.state(), request.message, wall_now())));
+// read(state, now) returns the response.
+template <class Message, class Read>
+void CaService::read_off_loop(const Request<Message>& request, net::RpcReply reply, Read read) {
+  auto ticket = reads_.reserve(request.caller.node_id);
+  if (!ticket.ok()) return reply.finish(ticket.error());
+  reads_.submit(
+      std::move(*ticket), [read = std::move(read), state = parts_.state(), now = wall_now()] { return encode(read(state, now)); },
+      [reply = std::move(reply)](Bytes response) mutable { reply.finish(std::move(response)); },
+      [this, deadline = request.deadline] { return parts_.loop.now() < deadline; });
+}
+
+// The response to an operation that has succeeded, so it is never rejected.
+void CaService::report_roots(net::RpcReply reply, model::CaOp op) {
+  auto job = [op, state = parts_.state(), now = wall_now()] {
+    model::CaResponse response = root_use(state, now);
+    if (op == model::CaOp::Drill) response.risks = root_risks(state, now);
+    return encode(response);
+  };
+  reads_.run(std::move(job), [reply = std::move(reply)](Bytes response) mutable { reply.finish(std::move(response)); });
+}
+
+void CaService::certificates(const Request<model::CertificatesRequest>& request, net::RpcReply reply) {
+  read_off_loop(request, std::move(reply), [query = request.message](const State& state, WallTime now) { return list_certificates(state, query, now); });
 }
 
 void CaService::handle(const Request<model::CaRequest>& request, net::RpcReply reply) {
@@ -64,10 +85,8 @@ void CaService::handle(const Request<model::CaRequest>& request, net::RpcReply r
   if (asked.op == model::CaOp::Rotate || asked.op == model::CaOp::Adopt) return rotate(asked, std::move(by), std::move(reply));
   if (asked.op == model::CaOp::Request) return make_request(std::move(reply));
   if (asked.op == model::CaOp::Drill) return drill(std::move(reply));
-  if (asked.op == model::CaOp::Status) return reply.finish(encode(root_use(parts_.state(), wall_now())));
-  Result<model::RootRevokeCommand> command = revocation(asked);
-  if (!command.ok()) return reply.finish(std::move(command).error());
-  change(model::make_command(std::move(*command)), std::move(by), std::move(reply));
+  if (asked.op == model::CaOp::Status) return read_off_loop(request, std::move(reply), &root_use);
+  revoke(request, std::move(by), std::move(reply));
 }
 
 // --- rotate
@@ -128,16 +147,28 @@ void CaService::drill(net::RpcReply reply) {
   parts_.ca.rehearse(std::move(*wanted), [this, reply = std::move(reply)](const Result<std::string>& made) mutable {
     making_ = false;
     if (!made.ok()) return reply.finish(made.error());
-    model::CaResponse response = root_use(parts_.state(), wall_now());
-    response.risks = root_risks(parts_.state(), wall_now());
-    reply.finish(encode(response));
+    report_roots(std::move(reply), model::CaOp::Drill);
   });
 }
 
 // --- revoke
 
-Result<model::RootRevokeCommand> CaService::revocation(const model::CaRequest& asked) const {
-  const model::CaResponse use = root_use(parts_.state(), wall_now());
+void CaService::revoke(const Request<model::CaRequest>& request, std::string by, net::RpcReply reply) {
+  auto ticket = reads_.reserve(request.caller.node_id);
+  if (!ticket.ok()) return reply.finish(ticket.error());
+  auto decide = [this, asked = request.message, deadline = request.deadline, roots_index = parts_.state().catalog().roots_index(),
+                 by = std::move(by), reply = std::move(reply)](const model::CaResponse& use) mutable {
+    if (parts_.loop.now() >= deadline) return;  // the operator has seen a timeout
+    if (parts_.state().catalog().roots_index() != roots_index)
+      return reply.finish(error(Code::Conflict, "the trusted roots changed during the request; see 'meshctl ca status'"));
+    Result<model::RootRevokeCommand> command = revocation(asked, use);
+    if (!command.ok()) return reply.finish(std::move(command).error());
+    change(model::make_command(std::move(*command)), std::move(by), std::move(reply));
+  };
+  reads_.submit(std::move(*ticket), [state = parts_.state(), now = wall_now()] { return root_use(state, now); }, std::move(decide));
+}
+
+Result<model::RootRevokeCommand> CaService::revocation(const model::CaRequest& asked, const model::CaResponse& use) const {
   std::vector<const model::RootUse*> named;
   for (const model::RootUse& root : use.roots)
     if (!asked.root.empty() && root.id.starts_with(asked.root)) named.push_back(&root);
@@ -177,9 +208,9 @@ void CaService::change(model::Command command, std::string by, net::RpcReply rep
   parts_.propose(std::move(command), [this, what, by = std::move(by), reply = std::move(reply)](const Result<Bytes>& result) mutable {
     const Status done = status_of(result);
     if (!done.ok()) return reply.finish(done.error());
-    const model::CaResponse use = root_use(parts_.state(), wall_now());
-    LOG_WARN("the certificate authority was changed", {"what", what}, {"signs", use.roots.front().id}, {"roots", use.roots.size()}, {"asked_by", by});
-    reply.finish(encode(use));
+    const auto roots = parts_.state().catalog().roots();
+    LOG_WARN("the certificate authority was changed", {"what", what}, {"signs", active_root(roots)->id}, {"roots", roots.size()}, {"asked_by", by});
+    report_roots(std::move(reply), model::CaOp::Status);
   });
 }
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <set>
 #include <utility>
 
 #include "base/text/time_text.h"
@@ -18,12 +17,12 @@ constexpr Duration kRenewedWithin = hours(48);  // agents do it daily
 
 using Roots = std::vector<const model::CaRoot*>;
 
-std::vector<const model::Leaf*> leaves_in_use(const State& state, WallTime now) {
+std::vector<const model::Leaf*> leaves_in_use(const State& state, const std::vector<const model::Leaf*>& leaves, WallTime now) {
   std::map<std::pair<std::string_view, std::string_view>, const model::Leaf*> newest;
-  state.leaves().each({}, [&](const Bytes&, const model::Leaf& leaf) {
-    const model::Leaf*& known = newest[{leaf.node_id.text(), leaf.service}];
-    if (leaf.not_after > now && (known == nullptr || known->create_index < leaf.create_index)) known = &leaf;
-  });
+  for (const model::Leaf* leaf : leaves) {
+    const model::Leaf*& known = newest[{leaf->node_id.text(), leaf->service}];
+    if (leaf->not_after > now && (known == nullptr || known->create_index < leaf->create_index)) known = leaf;
+  }
   std::vector<const model::Leaf*> out;
   for (const auto& [subject, leaf] : newest)
     if (leaf != nullptr && check_may_have_leaf(state, leaf->node_id, leaf->service).ok()) out.push_back(leaf);
@@ -78,7 +77,7 @@ model::CaResponse root_use(const State& state, WallTime now) {
   model::CaResponse out;
   for (const model::CaRoot* root : roots) out.roots.push_back(described(*root));
   std::map<std::string, model::RootLaggard> behind;
-  for (const model::Leaf* leaf : leaves_in_use(state, now)) {
+  for (const model::Leaf* leaf : leaves_in_use(state, rows_of(state.leaves()), now)) {
     const model::CaRoot* root = root_of(*leaf, roots);
     if (root == nullptr || !root->active) note_behind(behind, *leaf, state);
     const auto place = std::find(roots.begin(), roots.end(), root);
@@ -92,7 +91,7 @@ model::CaResponse root_use(const State& state, WallTime now) {
 
 std::vector<model::RootRisk> root_risks(const State& state, WallTime now) {
   std::map<std::string_view, const model::Leaf*> own;
-  for (const model::Leaf* leaf : leaves_in_use(state, now))
+  for (const model::Leaf* leaf : leaves_in_use(state, rows_of(state.leaves()), now))
     if (leaf->service.empty()) own[leaf->node_id.text()] = leaf;
   std::vector<model::RootRisk> out;
   state.members().each({}, [&](const Bytes& node_id, const model::Member& member) {
@@ -106,14 +105,13 @@ std::vector<model::RootRisk> root_risks(const State& state, WallTime now) {
 
 std::vector<std::string> servers_behind(const State& state, WallTime now) {
   const Roots roots = state.catalog().roots();
-  std::set<std::string_view> current;
-  for (const model::Leaf* leaf : leaves_in_use(state, now)) {
+  const auto is_current = [&roots](const model::Leaf* leaf) {
     const model::CaRoot* root = root_of(*leaf, roots);
-    if (leaf->service.empty() && root != nullptr && root->active) current.insert(leaf->node_id.text());
-  }
+    return leaf->service.empty() && root != nullptr && root->active;
+  };
   std::vector<std::string> out;
   for (const model::Server* server : state.catalog().servers())
-    if (!current.contains(server->node_id.text())) out.push_back(server->name);
+    if (std::ranges::none_of(leaves_in_use(state, state.lookups().leaves_of(server->node_id), now), is_current)) out.push_back(server->name);
   return out;
 }
 

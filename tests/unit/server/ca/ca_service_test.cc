@@ -1,6 +1,7 @@
 // The certificate authority over RPC, on a whole server: it is replaced while hosts live by it.
 #include "server/ca/ca_service.h"
 
+#include "base/monitor.h"
 #include "net/crypto/crypto.h"
 #include "server/ca/root.h"
 #include "tests/unit/server/join_rig.h"
@@ -133,6 +134,29 @@ TEST_CASE("members see the roots, operators change them") {
   REQUIRE(renew_server(f.rig).ok());
   f.rig.act_as({Kind::Agent, std::string(kNode)});
   EXPECT_EQ(behind(ca(f.rig, Op::Revoke, f.made.root.id, true, f.made.management_token)), "host-a:1 ");
+}
+
+TEST_CASE("certificate queries wait for the CPU pool, up to a limit, while writes continue") {
+  Fixture f;
+  const auto gate = std::make_shared<Monitor<MonoTime>>(mono_now() + 3 * kPatience);  // when it opens
+  const auto block = [gate] { gate->wait([](MonoTime opens, MonoTime now) { return now < opens ? std::optional(opens) : std::nullopt; }); };
+  for (std::size_t i = 0; i < net::kCpuThreadsMax; ++i) net::WorkerPool::cpu().start(block);
+  std::size_t answered = 0, rejected = 0;
+  const auto count = [&](const Result<Bytes>& result) {
+    if (result.ok()) ++answered;
+    if (outcome_of(result) == Code::Overloaded) ++rejected;
+  };
+  std::vector<std::unique_ptr<net::RpcCall>> calls;
+  for (std::size_t i = 0; i < kCaReadsPendingMax / 2; ++i) {
+    calls.push_back(f.rig.channel->call({model::kCaPath}, encode(model::CaRequest{}), f.rig.loop.now() + kPatience, count));
+    calls.push_back(f.rig.channel->call({model::kCertificatesPath}, encode(model::CertificatesRequest{}), f.rig.loop.now() + kPatience, count));
+  }
+  REQUIRE(f.rig.wait([&] { return answered + rejected >= kCaReadsPendingMax / 2; }));
+  EXPECT(f.rig.apply(registration("external", "web")).ok());
+  EXPECT_EQ(answered, 0);
+  gate->change([](MonoTime& opens) { opens = mono_now(); });
+  REQUIRE(f.rig.wait([&] { return answered + rejected == kCaReadsPendingMax; }));
+  EXPECT_EQ(answered, kCaReadsPendingMax / 2);
 }
 
 // A host that was away since the first of these roots signed, and join tokens from then.
