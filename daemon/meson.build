@@ -39,7 +39,7 @@ hot_libs = [agent_proxy_lib, net_http_lib, net_protocols_lib, base_lib, model_li
 
 meshd = executable('meshd', 'meshd_main.cc', link_whole: hot_libs, dependencies: [daemon, shared_pch], install_dir: get_option('sbindir'), kwargs: daemon_args)
 
-meshd_server = executable('meshd-server', 'commands/dev.cc', 'commands/init.cc', 'meshd_server_main.cc', 'commands/recover.cc', 'commands/run_server.cc', 'commands/server_folder.cc', 'rpc_port.cc', 'server_part.cc',
+meshd_server = executable('meshd-server', 'commands/dev.cc', 'commands/init.cc', 'meshd_server_main.cc', 'commands/recover.cc', 'commands/run_server.cc', 'commands/server_folder.cc', 'frontend/rpc_port.cc', 'server_part.cc',
   'commands/backup.cc', 'commands/first_server_files.cc',
   link_whole: hot_libs + [raft_lib, storage_lib, server_lib], dependencies: [daemon, server, shared_pch], override_options: together,
   install_dir: get_option('sbindir'), kwargs: daemon_args)

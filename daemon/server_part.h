@@ -12,7 +12,7 @@
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "daemon/process/loop_thread.h"
-#include "daemon/rpc_port.h"
+#include "daemon/frontend/rpc_port.h"
 #include "federation/inbound_control.h"
 #include "model/config/config.h"
 #include "net/rpc/rpc.h"

@@ -1,4 +1,4 @@
-#include "daemon/rpc_port.h"
+#include "daemon/frontend/rpc_port.h"
 
 #include "agent/proxy/transport/peer.h"
 #include "base/clock.h"
