@@ -10,7 +10,7 @@ namespace mesh::server {
 namespace {
 
 constexpr Duration kReapInterval = seconds(1);
-// Each check visits every member, so each multiple of this adds kReapInterval.
+// Each check visits every member that is down, so each multiple of this adds kReapInterval.
 constexpr std::size_t kReapIntervalMembers = 2'000;
 constexpr Duration kServerRemovalTimeout = seconds(10);
 
@@ -44,13 +44,13 @@ void ReapDuty::on_timer() {
   const bool was_paused = plan_.paused();
   std::vector<model::NodeId> agents =
       plan_.decide(parts_.loop.now(), parts_.clock.now(), parts_.state(), health_);
-  const auto intervals =
-      static_cast<std::int64_t>(1 + parts_.state().members().size() / kReapIntervalMembers);
+  const auto intervals = static_cast<std::int64_t>(1 + plan_.down_count() / kReapIntervalMembers);
   if (agents.empty()) timer_.start_after(kReapInterval * intervals);
   paused_.set(plan_.paused() ? 1 : 0);
   if (plan_.paused() && !was_paused) LOG_WARN("reaping is paused because most hosts are unreachable");
-  if (in_flight_ || plan_.paused()) return;
+  if (in_flight_) return;
   if (!agents.empty()) return reap(std::move(agents));
+  if (plan_.paused()) return;
   if (const model::Server* dead = dead_server_to_remove(membership_.view(), parts_.state(), options_))
     remove_server(*dead);
   if (!in_flight_) prune(plan_.prunable(parts_.loop.now(), parts_.clock.now(), parts_.state()));

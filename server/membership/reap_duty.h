@@ -17,6 +17,7 @@ class ReapDuty final : public Service {
            MembershipDuty& membership);
 
   void on_role() override;
+  [[nodiscard]] const ReapPlan& plan() const { return plan_; }
 
  private:
   void on_timer();

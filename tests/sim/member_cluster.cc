@@ -485,6 +485,7 @@ void MemberCluster::check_reap(HostId host, const std::string& id) {
   const model::Catalog& catalog = state_of(host).catalog();
   if (catalog.server_on(id) == nullptr && reported_[{host, id}] == gossip::MemberState::Alive)
     violation("server {} reaps {}, which it knows to be alive", host, id);
+  if (reported_[{host, id}] == gossip::MemberState::Left) return;  // the pause does not apply to a clean stop
   const std::vector<const model::Node*> nodes = catalog.nodes();
   const auto failed = std::ranges::count_if(nodes, [&](const model::Node* node) {
     return reported_[{host, node->id.text()}] == gossip::MemberState::Failed;

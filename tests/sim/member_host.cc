@@ -115,9 +115,9 @@ void MemberHost::keep_health() {
 void MemberHost::reap() {
   if (!on_reap_ || !leads()) return;
   const model::ReapCommand body{reaper_.decide(server_.process().now(), state().time(), state(), *health_)};
-  if (reaper_.paused()) return;
   for (const model::NodeId& id : body.node_ids) on_reap_(id.text());
   if (!body.node_ids.empty()) return server_.propose(model::make_command(body));
+  if (reaper_.paused()) return;
   const model::Server* dead = server::dead_server_to_remove(view(), state(), {.remove_dead_after = seconds(4)});
   if (dead == nullptr) return;
   on_reap_(dead->node_id.text());
