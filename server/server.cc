@@ -149,8 +149,8 @@ void Server::make_services(const ServerOptions& options) {
   expired_ = &add_service<ExpiredServers>(model::ClusterName{options.trust_domain, identity_.datacenter},
                                           dialers(options, DialFor::Witness), Rng(options.seed + 4));
   health_ = &add_service<HealthDuty>(options.health);
-  add_service<ReapDuty>(options.membership, health_->node_health(), membership);
-  add_service<IdentityService>(options.refusal_delay);
+  auto& reaping = add_service<ReapDuty>(options.membership, health_->node_health(), membership);
+  auto& joins = add_service<IdentityService>(options.refusal_delay);
   add_service<KeyringService>(options.keyring_settle);
   add_service<CaService>();
   add_service<JwtService>();
@@ -163,7 +163,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<CanaryDuty>();
   add_service<FlowService>(traffic_folder(options.data_dir));
   auto& traffic = add_service<TrafficService>(traffic_folder(options.data_dir));
-  problems_ = &add_service<ProblemService>(traffic);
+  problems_ = &add_service<ProblemService>(traffic, reaping.plan(), joins.rejected_joins());
   add_service<OverviewService>();
   add_service<RelayService>();
   add_service<LookupService>();

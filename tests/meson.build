@@ -60,6 +60,7 @@ e2e_tests = {
   'entry_ownership': {},
   # Its floods use all processors, while the calls beside them have the product's own timeouts.
   'attack': {'alone': true, 'full': true},
+  'autoscaling': {'needs': needs_bpf, 'full': true},
   'backup': {'full': true},
   'ca': {'full': true},
   'capture': {},

@@ -56,6 +56,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: an automatic snapshot failed"
           action: "Check the server log for the cause. Run `meshctl snapshot save FILE` to take a snapshot now."
+      - alert: MeshReapingPaused
+        expr: max by (job) (meshd_reaping_paused) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Most hosts are unreachable, so the leader does not reap them"
+          action: "Run `meshctl members`. Restore the network of the failed hosts, or run `meshctl cluster remove NODE` for those that are permanently gone."
+      - alert: MeshJoinTokenEnds
+        expr: max by (job) (meshd_join_tokens_ending) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} join token(s) in use are at or near their expiry or last use"
+          action: "Run `meshctl problems` as root on a server to see each token and the command that replaces it."
 
   - name: meshd-hosts
     rules:

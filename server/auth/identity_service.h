@@ -23,6 +23,7 @@
 #include "model/rpc/protocol.h"
 #include "server/auth/jwt_verifier.h"
 #include "server/auth/late_refusals.h"
+#include "server/auth/rejected_joins.h"
 #include "server/rpc/service_parts.h"
 
 namespace mesh::server {
@@ -38,6 +39,7 @@ class IdentityService final : public Service {
   ~IdentityService() override;
 
   void serve(RpcService& rpc) override;
+  [[nodiscard]] const RejectedJoins& rejected_joins() const { return rejected_joins_; }
 
  private:
   class Issue;
@@ -66,6 +68,7 @@ class IdentityService final : public Service {
   CounterFamily requests_;
   Gauge under_way_;
   LateRefusals refusals_;
+  RejectedJoins rejected_joins_;
   std::list<std::unique_ptr<Issue>> issuing_;
   JwtVerifier verifier_{parts_};
 };

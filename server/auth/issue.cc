@@ -141,6 +141,11 @@ Status IdentityService::Issue::add_secrets(model::JoinResponse& response) const 
 void IdentityService::Issue::refuse(Error why) {
   if (!wanted_.join || why.code != Code::Denied) return finish(std::move(why));
   LOG_WARN("join denied", {"node", wanted_.node_name}, {"id", wanted_.subject.node_id.text()}, {"why", why});
+  // join() has compared the secret.
+  const model::JoinToken* token = service_.state().join_token(wanted_.token_id);
+  const WallTime now = service_.parts_.clock.now();
+  const bool ended = token != nullptr && (token->uses_left == 0 || token->expires_at <= now);
+  if (ended && why.cause != ErrorCause::NodeRemoved) service_.rejected_joins_.add(token->id, now);
   service_.refuse_late(std::move(reply_), "join", std::move(why));
   service_.remove(*this);
 }

@@ -16,6 +16,7 @@ constexpr Duration kFlapHold = seconds(30);
 constexpr std::size_t kFailingChecksMax = 4096;
 constexpr std::size_t kCheckQuoteMax = 200;
 constexpr std::size_t kCheckEvidenceMax = 8;  // each symptom that the check explains gets a copy
+constexpr std::size_t kUsableSample = 16;     // instances that are tried before all of a service are read
 
 // A sidecar fails along with its instance and its node, whose own checks already explain why.
 bool repeats_other_failure(const model::Catalog& catalog, const model::Check& check) {
@@ -25,6 +26,21 @@ bool repeats_other_failure(const model::Catalog& catalog, const model::Check& ch
     return other->status != model::CheckStatus::Passing &&
            (other->service_id.empty() || model::same_name(other->service_id, sidecar->proxy->service_id));
   });
+}
+
+// As an autoscaler does to scale in.
+bool is_scaled_in(const model::Catalog& catalog, const model::RowTable<model::Member>& members,
+                  const std::string& node_id) {
+  const model::Member* member = members.find(node_id);
+  if (member == nullptr || !member->ephemeral) return false;
+  const model::Check* health = catalog.check(node_id, model::kSerfHealth);
+  return health != nullptr && health->status == model::CheckStatus::Critical &&
+         health->output == model::kAgentStoppedOutput;
+}
+
+const model::Check* check_at(const model::Catalog& catalog, ByteView key) {
+  const std::string_view node_id = model::node_of_key(key);
+  return catalog.check(node_id, key.substr(node_id.size() + 1));
 }
 
 struct Place {         // a host or a zone
@@ -67,16 +83,27 @@ void blame_place(const std::string& id, Place& place, const std::map<std::string
 }  // namespace
 
 bool has_usable_instance(const model::Catalog& catalog, std::string_view service) {
+  for (const model::InstanceView& view : catalog.unjoined_instances_of(service, kUsableSample)) {
+    const auto excludes = [&view](const model::Check* check) {
+      return check->status == model::CheckStatus::Critical &&
+             (check->service_id.empty() || model::same_name(check->service_id, view.instance->id));
+    };
+    const std::string& node_id = view.instance->node_id.text();
+    if (catalog.node(node_id) != nullptr && std::ranges::none_of(catalog.checks_on(node_id), excludes))
+      return true;
+  }
   return std::ranges::any_of(catalog.instances_of(service),
                              [](const auto& view) { return view.status != model::CheckStatus::Critical; });
 }
 
 void CheckWatch::update(const model::Catalog& catalog, WallTime now,
-                        std::span<const model::ProblemEvent> events) {
+                        std::span<const model::ProblemEvent> events,
+                        const model::RowTable<model::Member>& members) {
+  follow_changes(catalog);
   const std::pair indexes{catalog.checks_index(), catalog.instances_index()};
   bool changed =
       std::exchange(indexes_, indexes) != indexes || (truncated_ && failing_.size() < kFailingChecksMax);
-  if (changed) scan(catalog, now);
+  if (changed) scan(catalog, now, members);
   for (const model::ProblemEvent& event : events)
     if (is_instance_restart(event) && now - event.time < kFlapPeriod) changed |= note_restart(catalog, event);
   for (auto& [key, failing] : failing_) {
@@ -130,7 +157,35 @@ bool CheckWatch::note_restart(const model::Catalog& catalog, const model::Proble
   return true;
 }
 
-void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
+void CheckWatch::follow_changes(const model::Catalog& catalog) {
+  for (Bytes& key : catalog.keys_changed_since(seen_, model::kTableChecks)) {
+    const model::Check* check = check_at(catalog, key);
+    if (check == nullptr || check->status == model::CheckStatus::Passing)
+      unhealthy_.erase(key);
+    else
+      unhealthy_.insert(std::move(key));
+  }
+  for (const Bytes& id : catalog.keys_changed_since(seen_, model::kTableNodes)) {
+    if (const model::Node* node = catalog.node(id)) ++hosts_in_zone_[std::string(zone_of(*node))];
+    const model::Node* before = seen_.node(id);
+    if (before == nullptr) continue;
+    const std::string zone(zone_of(*before));
+    if (--hosts_in_zone_[zone] == 0) hosts_in_zone_.erase(zone);
+  }
+  seen_ = catalog;
+}
+
+std::vector<const model::Check*> CheckWatch::checks_in(model::CheckStatus status) const {
+  std::vector<const model::Check*> checks;
+  for (const Bytes& key : unhealthy_) {
+    const model::Check* check = check_at(seen_, key);
+    if (check != nullptr && check->status == status) checks.push_back(check);
+  }
+  return checks;
+}
+
+void CheckWatch::scan(const model::Catalog& catalog, WallTime now,
+                      const model::RowTable<model::Member>& members) {
   truncated_ = false;
   for (auto& [key, failing] : failing_) {
     const model::Check* check = catalog.check(key.first, key.second);
@@ -138,10 +193,10 @@ void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
       failing.recovered = now;
   }
   std::set<CheckKey> drained;  // node ID and instance ID
-  for (const model::Check* check : catalog.checks_in(model::CheckStatus::Critical))
+  for (const model::Check* check : checks_in(model::CheckStatus::Critical))
     if (check->is_maintenance()) drained.emplace(check->node_id.text(), check->service_id);
   for (const model::CheckStatus status : {model::CheckStatus::Critical, model::CheckStatus::Warning}) {
-    for (const model::Check* check : catalog.checks_in(status)) {
+    for (const model::Check* check : checks_in(status)) {
       const model::Node* node = catalog.node(check->node_id.text());
       const CheckKey key{check->node_id.text(), check->check_id};
       if (node == nullptr || repeats_other_failure(catalog, *check)) continue;
@@ -152,8 +207,9 @@ void CheckWatch::scan(const model::Catalog& catalog, WallTime now) {
       const bool falls = added || std::exchange(failing.recovered, std::nullopt).has_value();
       if (falls && !failing.reported) failing.began = failing.problem.since = now;
       failing.planned =
-          key.second != model::kSerfHealth &&
-          (drained.contains({key.first, ""}) || drained.contains({key.first, check->service_id}));
+          is_scaled_in(catalog, members, key.first) ||
+          (key.second != model::kSerfHealth &&
+           (drained.contains({key.first, ""}) || drained.contains({key.first, check->service_id})));
       if (falls && status == model::CheckStatus::Critical && !check->service_id.empty() && !failing.planned)
         note_fall(failing, now);
       failing.node = node->name;
@@ -175,10 +231,13 @@ void CheckWatch::describe(const model::Catalog& catalog) {
     if (key.second == model::kSerfHealth && (!failing.recovered || failing.reported))
       down.insert(failing.node);
   std::map<std::string, Place> places;  // by problem ID
-  for (const model::Node* node : catalog.nodes()) {
-    if (failing_.empty()) break;
+  for (const auto& [zone, hosts] : hosts_in_zone_) places["zone " + zone].up = hosts;
+  for (const std::string_view name : down) {
+    const model::Node* node = catalog.node_by_name(name);
+    if (node == nullptr || node->name != name) continue;
     Place& zone = places[fmt::format("zone {}", zone_of(*node))];
-    ++(down.contains(node->name) ? zone.down : zone.up);
+    --zone.up;
+    ++zone.down;
   }
   problems_.clear();
   problems_.reserve(failing_.size());  // `places` points into it
@@ -215,7 +274,7 @@ void CheckWatch::describe(const model::Catalog& catalog) {
       if (id != "zone ") places[id].checks.emplace_back(&problems_.back(), failing.check.output);
   }
   for (const auto& [key, all] : alike) {
-    if (all.size() < 2 || all.size() != catalog.instances_of(key.first).size()) continue;
+    if (all.size() < 2 || all.size() != catalog.instance_count(key.first)) continue;
     for (const auto& entry : all)
       entry.second->cause = fmt::format("All {} instances of {} fail the same check.", all.size(), key.first);
   }
@@ -243,6 +302,8 @@ model::Problem CheckWatch::describe(const Failing& failing, const model::Catalog
   } else if (check.check_id == model::kSerfHealth) {
     const char* state = over ? "was down, and has since returned"
                              : "has stopped or cannot be reached, so its instances get no calls";
+    if (over && catalog.node(check.node_id.text()) == nullptr)
+      state = "was down, and its host has since been removed";
     problem =
         basic_problem("", "agent-down", subject + " is down", fmt::format("The agent on {} {}.", node, state),
                       fmt::format("Check that {} is up and reachable, and that meshd runs there.", node));

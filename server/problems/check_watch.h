@@ -3,6 +3,7 @@
 #pragma once
 
 #include "model/catalog/catalog.h"
+#include "model/cluster/member.h"
 #include "model/problems/problem.h"
 
 namespace mesh::server {
@@ -22,10 +23,13 @@ struct CheckProblem {
 
 class CheckWatch {
  public:
-  void update(const model::Catalog& catalog, WallTime now, std::span<const model::ProblemEvent> events = {});
+  // The cost follows the changes since the last call and the failing checks, not the size of the catalog.
+  void update(const model::Catalog& catalog, WallTime now, std::span<const model::ProblemEvent> events = {},
+              const model::RowTable<model::Member>& members = {});
 
   [[nodiscard]] std::span<const CheckProblem* const> of(std::string_view service) const;
   [[nodiscard]] const std::vector<CheckProblem>& problems() const { return problems_; }
+  [[nodiscard]] bool has_failing_checks() const { return !unhealthy_.empty(); }
   // Whether more checks fail than are tracked.
   [[nodiscard]] bool truncated() const { return truncated_; }
   // The problem that takes the service's instances on `node` out of load balancing, or else its last ones.
@@ -39,18 +43,23 @@ class CheckWatch {
     model::Check check;
     std::vector<WallTime> falls;  // the last three times that it turned critical or restarted
     bool flapping = false;
-    bool planned = false;  // its instance or host is in maintenance mode
+    bool planned = false;  // it is in maintenance mode, or its host is ephemeral and was stopped cleanly
   };
   using CheckKey = std::pair<std::string, std::string>;  // node ID and check ID
 
   static void note_fall(Failing& failing, WallTime now);
   bool note_restart(const model::Catalog& catalog, const model::ProblemEvent& event);
-  void scan(const model::Catalog& catalog, WallTime now);
+  void follow_changes(const model::Catalog& catalog);
+  [[nodiscard]] std::vector<const model::Check*> checks_in(model::CheckStatus status) const;
+  void scan(const model::Catalog& catalog, WallTime now, const model::RowTable<model::Member>& members);
   void describe(const model::Catalog& catalog);
   [[nodiscard]] static model::Problem describe(const Failing& failing, const model::Catalog& catalog,
                                                const std::string& lost_zone);
 
   std::pair<std::uint64_t, std::uint64_t> indexes_{};
+  model::Catalog seen_;                               // at the last update
+  std::set<Bytes> unhealthy_;                         // its checks that do not pass, by row key
+  std::map<std::string, std::size_t> hosts_in_zone_;  // of its nodes
   std::map<CheckKey, Failing> failing_;
   std::vector<CheckProblem> problems_;
   std::map<std::string_view, std::vector<const CheckProblem*>> by_service_;

@@ -119,6 +119,25 @@ void add_cluster_problems(std::vector<model::Problem>& problems, std::span<const
   std::ranges::stable_sort(problems, std::greater(), &model::Problem::severity);
 }
 
+std::optional<model::Problem> reap_pause_problem(const ReapPause& pause, WallTime now) {
+  if (pause.lasted < kReapPauseReportedAfter || pause.waiting == 0) return std::nullopt;
+  model::Problem problem = basic_problem(
+      "cluster/reaping-paused", "reaping-paused", "Reaping is paused",
+      fmt::format(
+          "The leader cannot reach {} of {} hosts, which could be a network partition. Until at least "
+          "half are reachable, it reaps only hosts that stopped cleanly.",
+          pause.unreachable, pause.unreachable + pause.reachable));
+  problem.kind = "cluster";
+  problem.since = std::chrono::floor<seconds>(now - pause.lasted);
+  problem.actions = {
+      command_action("See which hosts have failed. If they still run, restore their network.", "members"),
+      advice_action(
+          fmt::format("If they are permanently gone, remove at least {} of them with 'meshctl cluster "
+                      "remove NODE'. The leader then reaps the others.",
+                      pause.unreachable - pause.reachable))};
+  return problem;
+}
+
 std::vector<model::GatewayCertificate> certificate_states(const model::Catalog& catalog, WallTime now) {
   return model::gateway_certificates(catalog, now, [](ByteView chain, model::GatewayCertificate& out) {
     if (const auto leaf = net::read_outside_leaf(chain); leaf.ok())

@@ -1,10 +1,11 @@
-// The problems of the kind "cluster", which traffic cannot show: servers, gateway certificates and ACL
-// capacity. No I/O; one thread at a time.
+// The problems of the kind "cluster", which traffic cannot show: servers, reaping, gateway certificates and
+// ACL capacity. No I/O; one thread at a time.
 #pragma once
 
 #include "model/acme/status.h"
 #include "model/problems/problem.h"
 #include "model/rpc/protocol.h"
+#include "server/membership/reap_pause.h"
 
 namespace mesh::server {
 
@@ -14,6 +15,12 @@ inline constexpr Duration kServerDownAfter = seconds(15);  // longer than a rest
 // instead. Then sorts them by severity.
 void add_cluster_problems(std::vector<model::Problem>& problems, std::span<const model::ServerStatus> servers,
                           WallTime now);
+
+// A new leader's gossip may need this long to learn that the hosts are alive.
+inline constexpr Duration kReapPauseReportedAfter = seconds(20);
+
+// Empty if the pause is recent, or delays the reaping of no host.
+[[nodiscard]] std::optional<model::Problem> reap_pause_problem(const ReapPause& pause, WallTime now);
 
 // As in /v1/mesh/gateway-certificates, without issuers and serial numbers.
 [[nodiscard]] std::vector<model::GatewayCertificate> certificate_states(const model::Catalog& catalog,

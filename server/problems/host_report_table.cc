@@ -10,6 +10,7 @@ namespace mesh::server {
 namespace {
 
 constexpr Duration kHostReportKept = 2 * model::kDisabledHostReportRefresh + minutes(1);
+constexpr Duration kHostReportSweep = minutes(1);
 constexpr Duration kFirstStartWithin = seconds(30);  // of joining
 constexpr Duration kStartTimeError = seconds(5);     // the time that a report may spend in transit
 
@@ -34,12 +35,16 @@ model::ProblemEvent agent_restart_event(const model::Catalog& catalog, const mod
 
 }  // namespace
 
-void HostReportTable::add(const model::Member& member, model::HostReport report, WallTime now) {
+bool HostReportTable::add(const model::Member& member, model::HostReport report, WallTime now) {
   model::sanitize(report);
-  const auto [position, is_first] = hosts_.try_emplace(member.node_id.text());
-  Host& host = position->second;
+  const Host* before = hosts_.find(member.node_id.text());
+  const bool is_first = before == nullptr;
+  Host host = is_first ? Host{} : *before;
   const WallTime started = now - report.uptime;
-  if (is_first || started > host.started + kStartTimeError) {
+  const bool is_new_process = is_first || started > host.started + kStartTimeError;
+  const bool changed = is_new_process || host.enabled != report.enabled || !host.is_uneventful(now) ||
+                       !report.findings.empty() || !report.restarts.empty();
+  if (is_new_process) {
     host.restarted = !is_first || started > member.joined_at + kFirstStartWithin;
     host.started = started;
   }
@@ -50,59 +55,78 @@ void HostReportTable::add(const model::Member& member, model::HostReport report,
   host.findings.clear();
   for (model::ReportedFinding& reported : report.findings)
     host.findings.push_back({member.name, std::move(reported.finding), now - reported.age});
+  hosts_.set(member.node_id.text(), std::move(host));
+  return changed;
+}
+
+bool HostReportTable::Host::is_uneventful(WallTime now) const {
+  return enabled && std::chrono::abs(now - received) <= kHostSilenceMax && findings.empty() &&
+         restarts.empty() && !(restarted && now - started < kProblemEventPeriod);
 }
 
 void HostReportTable::forget_stale(WallTime now) {
-  std::erase_if(hosts_, [now](const auto& host) { return now - host.second.received > kHostReportKept; });
+  if (std::chrono::abs(now - swept_) < kHostReportSweep) return;
+  swept_ = now;
+  const auto before = hosts_;
+  for (const auto& [id, host] : before)
+    if (now - host.received > kHostReportKept) hosts_.erase(id);
 }
 
-HostReportTable::Contents HostReportTable::read(const State& state, WallTime now) {
-  forget_stale(now);
+// Both tables are in order of node ID, so a host with nothing to report costs no lookup.
+HostReportTable::Contents HostReportTable::read(const State& state, WallTime now) const {
   Contents contents;
+  auto next = hosts_.begin();
   state.members().each({}, [&](const Bytes& id, const model::Member& member) {
-    if (member.revoked_at || is_down(state, member.node_id)) return;
-    const auto found = hosts_.find(id);
-    const std::uint32_t level = known_agent_level(state, member);
-    // A report from a host with an older level was sent before a downgrade.
-    if (found == hosts_.end() || (level != 0 && level < model::kHostReportsLevel)) {
-      if (predates_traffic_reports(level) || level >= model::kHostReportsLevel)
-        contents.unreported_nodes.push_back(member.name);
-      return;
-    }
-    const Host& host = found->second;
-    if (!host.enabled || std::chrono::abs(now - host.received) > kHostSilenceMax)
-      contents.unreported_nodes.push_back(member.name);
-    if (!host.enabled) return;
-    if (contents.findings.size() + host.findings.size() <= kProblemFindingsMax)
-      contents.findings.insert(contents.findings.end(), host.findings.begin(), host.findings.end());
-    else
-      contents.truncated = true;
-    if (host.restarted && now - host.started < kProblemEventPeriod &&
-        contents.restarts.size() < kProblemEventsMax)
-      contents.restarts.push_back(agent_restart_event(state.catalog(), member, host.started));
-    for (const model::InstanceRestart& restart : host.restarts) {
-      const model::ServiceInstance* instance =
-          state.catalog().instance(member.node_id.text(), restart.instance);
-      if (instance == nullptr || contents.restarts.size() >= kProblemFindingsMax) continue;
-      const auto& [name, node] = std::tie(instance->name, member.name);
-      const std::string summary = fmt::format("Instance {} of {} on {} restarted.", instance->id, name, node);
-      const WallTime time = host.received - restart.age;
-      contents.restarts.push_back(
-          {time, "restart", node + "/" + instance->id, "restarted", {name}, node, summary});
-    }
+    while (next != hosts_.end() && next->first < id) ++next;
+    const bool known =
+        next != hosts_.end() && next->first == id && now - next->second.received <= kHostReportKept;
+    if (!member.revoked_at) add_contents(contents, state, member, known ? &next->second : nullptr, now);
   });
   std::ranges::sort(contents.unreported_nodes);
   return contents;
 }
 
+void HostReportTable::add_contents(Contents& contents, const State& state, const model::Member& member,
+                                   const Host* host, WallTime now) {
+  const std::uint32_t level = known_agent_level(state, member);
+  // A report from a host with an older level was sent before a downgrade.
+  if (level != 0 && level < model::kHostReportsLevel) host = nullptr;
+  if ((host != nullptr && host->is_uneventful(now)) || is_down(state, member.node_id)) return;
+  if (host == nullptr) {
+    if (predates_traffic_reports(level) || level >= model::kHostReportsLevel)
+      contents.unreported_nodes.push_back(member.name);
+    return;
+  }
+  if (!host->enabled || std::chrono::abs(now - host->received) > kHostSilenceMax)
+    contents.unreported_nodes.push_back(member.name);
+  if (!host->enabled) return;
+  if (contents.findings.size() + host->findings.size() <= kProblemFindingsMax)
+    contents.findings.insert(contents.findings.end(), host->findings.begin(), host->findings.end());
+  else
+    contents.truncated = true;
+  if (host->restarted && now - host->started < kProblemEventPeriod &&
+      contents.restarts.size() < kProblemEventsMax)
+    contents.restarts.push_back(agent_restart_event(state.catalog(), member, host->started));
+  for (const model::InstanceRestart& restart : host->restarts) {
+    const model::ServiceInstance* instance =
+        state.catalog().instance(member.node_id.text(), restart.instance);
+    if (instance == nullptr || contents.restarts.size() >= kProblemFindingsMax) continue;
+    const auto& [name, node] = std::tie(instance->name, member.name);
+    const std::string summary = fmt::format("Instance {} of {} on {} restarted.", instance->id, name, node);
+    const WallTime time = host->received - restart.age;
+    contents.restarts.push_back(
+        {time, "restart", node + "/" + instance->id, "restarted", {name}, node, summary});
+  }
+}
+
 bool HostReportTable::covers_step(const State& state, WallTime start) const {
   bool covered = true;
   state.members().each({}, [&](const Bytes& id, const model::Member& member) {
-    const auto found = hosts_.find(id);
-    const bool reported = found != hosts_.end() &&
-                          found->second.first_received <= start + model::kTrafficStep &&
-                          !(found->second.restarted && found->second.started > start);
-    covered = reported || member.revoked_at || member.joined_at > start || is_down(state, member.node_id) ||
+    if (member.revoked_at) return true;
+    const Host* host = hosts_.find(id);
+    const bool reported = host != nullptr && host->first_received <= start + model::kTrafficStep &&
+                          !(host->restarted && host->started > start);
+    covered = reported || member.joined_at > start || is_down(state, member.node_id) ||
               predates_traffic_reports(known_agent_level(state, member));
     return covered;
   });

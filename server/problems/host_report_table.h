@@ -1,4 +1,4 @@
-// The latest report of each member's agent. No I/O; one thread.
+// The latest report of each member's agent. No I/O. A copy is O(1), and another thread may read it.
 #pragma once
 
 #include "model/problems/problem_list.h"
@@ -19,10 +19,12 @@ class HostReportTable {
     bool truncated = false;                     // findings beyond kProblemFindingsMax are missing
   };
 
-  void add(const model::Member& member, model::HostReport report, WallTime now);
+  // Returns false if the report only repeats that the host has nothing to report.
+  bool add(const model::Member& member, model::HostReport report, WallTime now);
+  // Frees the reports that were not refreshed. Only one call a minute visits them.
   void forget_stale(WallTime now);
-  // Covers the live members only. Forgets reports that were not refreshed.
-  [[nodiscard]] Contents read(const State& state, WallTime now);
+  // Covers the live members only. Ignores reports that were not refreshed.
+  [[nodiscard]] Contents read(const State& state, WallTime now) const;
   // Whether every live host reached this leader before the end of the traffic step that begins at `start`,
   // and has not restarted since `start`. Ignores the hosts that cannot report or that joined during the step.
   [[nodiscard]] bool covers_step(const State& state, WallTime start) const;
@@ -36,9 +38,15 @@ class HostReportTable {
     bool restarted = false;  // `started` is not the first start after joining
     std::vector<HostFinding> findings;
     std::vector<model::InstanceRestart> restarts;  // with their age when `received`
+
+    [[nodiscard]] bool is_uneventful(WallTime now) const;
   };
 
-  std::map<std::string, Host, std::less<>> hosts_;  // by node ID
+  static void add_contents(Contents& contents, const State& state, const model::Member& member,
+                           const Host* host, WallTime now);
+
+  PersistentMap<std::string, Host> hosts_;  // by node ID
+  WallTime swept_{};
 };
 
 }  // namespace mesh::server

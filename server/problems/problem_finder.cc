@@ -357,7 +357,7 @@ void ProblemFinder::add_step(model::TrafficStepPtr step) {
 
 std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
   State& state = *state_;
-  state.checks.update(input.catalog, input.now, input.events);
+  state.checks.update(input.catalog, input.now, input.events, input.members);
   std::vector<SymptomGroup> groups = state.group_symptoms(input);
   state.list_truncated = std::max(groups.size(), state.unresponsive.size() + 1) > kFinderProblemsMax;
   if (groups.size() > kFinderProblemsMax) groups.resize(kFinderProblemsMax);
@@ -398,6 +398,8 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
   state.list_truncated = state.list_truncated || problems.size() > kFinderProblemsMax;
   return rank_problems(problems);
 }
+
+bool ProblemFinder::has_failing_checks() const { return state_->checks.has_failing_checks(); }
 
 bool ProblemFinder::truncated() const {
   return state_->step_truncated || state_->list_truncated || state_->checks.truncated();

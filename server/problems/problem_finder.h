@@ -4,6 +4,7 @@
 
 #include "model/acl/rights.h"
 #include "model/catalog/catalog.h"
+#include "model/cluster/member.h"
 #include "model/problems/problem.h"
 #include "model/telemetry/finding.h"
 #include "model/telemetry/traffic_history.h"
@@ -22,6 +23,7 @@ struct ProblemInput {
   std::span<const HostFinding> findings;
   std::span<const model::ProblemEvent> events;  // recent changes, registrations and restarts, oldest first
   WallTime now;
+  model::RowTable<model::Member> members{};
 };
 
 class ProblemFinder {
@@ -35,6 +37,8 @@ class ProblemFinder {
   [[nodiscard]] std::vector<model::Problem> evaluate(const ProblemInput& input);
   // Whether a limit on pairs, checks or problems may have kept problems out of the last evaluation.
   [[nodiscard]] bool truncated() const;
+  // Whether any check was critical or warning in the last evaluation.
+  [[nodiscard]] bool has_failing_checks() const;
 
  private:
   struct State;

@@ -1,8 +1,10 @@
 #include "server/problems/problem_service.h"
 
 #include "base/clock.h"
+#include "server/membership/reap_plan.h"
 #include "server/membership/server_status.h"
 #include "server/problems/cluster_problems.h"
+#include "server/problems/join_token_problems.h"
 #include "server/problems/problem_events.h"
 #include "server/problems/silences.h"
 #include "server/traffic/traffic_service.h"
@@ -34,16 +36,22 @@ std::string ProblemService::Evaluation::stale_reason(WallTime elected, WallTime 
 
 struct ProblemService::Evaluator {
   struct Input {
-    model::Catalog catalog;
-    HistoryTable history;
+    State state;
     std::vector<model::TrafficStepPtr> steps;
-    HostReportTable::Contents hosts;
-    std::vector<model::ServerStatus> servers;
     WallTime now;
-    std::optional<model::Problem> rejected_hosts{};
+    // Only the leader has the rest.
+    bool leads = false;
+    HostReportTable reports{};
+    RejectedJoins rejected_joins{};
+    std::vector<model::ServerStatus> servers{};
+    std::vector<model::Problem> problems{};  // found on the Raft loop
   };
 
   Evaluation run(Input input) {
+    const model::Catalog& catalog = input.state.catalog();
+    const HistoryTable& history = input.state.history();
+    HostReportTable::Contents hosts;
+    if (input.leads) hosts = input.reports.read(input.state, input.now);
     for (model::TrafficStepPtr& step : input.steps) {
       after_gap = traffic_until != WallTime() && step->start != traffic_until;
       traffic_until = step->start + model::kTrafficStep;
@@ -52,24 +60,23 @@ struct ProblemService::Evaluator {
       finder.add_step(std::move(step));
     }
     const WallTime since = input.now - kProblemEventPeriod;
-    if (std::exchange(history_hash, input.history.hash()) != input.history.hash())
-      changes = recent_changes(input.catalog, input.history, since);
+    if (std::exchange(history_hash, history.hash()) != history.hash())
+      changes = recent_changes(catalog, history, since);
     std::erase_if(changes, [since](const model::ProblemEvent& event) { return event.time < since; });
     std::vector<model::ProblemEvent> events = changes;
-    events.insert(events.end(), input.hosts.restarts.begin(), input.hosts.restarts.end());
+    events.insert(events.end(), hosts.restarts.begin(), hosts.restarts.end());
     std::ranges::stable_sort(events, {}, &model::ProblemEvent::time);
 
     std::vector<model::Problem> problems =
-        finder.evaluate({input.catalog, input.hosts.findings, events, input.now});
-    certificates.add_to(problems, certificate_states(input.catalog, input.now), input.now);
-    acl_capacity.add_to(problems, input.catalog, input.now);
-    if (input.rejected_hosts) problems.push_back(std::move(*input.rejected_hosts));
+        finder.evaluate({catalog, hosts.findings, events, input.now, input.state.members()});
+    certificates.add_to(problems, certificate_states(catalog, input.now), input.now);
+    acl_capacity.add_to(problems, catalog, input.now);
+    if (input.leads) join_tokens.add_to(problems, input.state, input.rejected_joins, input.now);
+    std::ranges::move(input.problems, std::back_inserter(problems));
     add_cluster_problems(problems, input.servers, input.now);
-    const bool active = !problems.empty() || !input.hosts.findings.empty() ||
-                        !input.catalog.checks_in(model::CheckStatus::Critical).empty() ||
-                        !input.catalog.checks_in(model::CheckStatus::Warning).empty();
-    const bool at_limit = finder.truncated() || input.hosts.truncated;
-    auto& silent = input.hosts.unreported_nodes;
+    const bool active = !problems.empty() || !hosts.findings.empty() || finder.has_failing_checks();
+    const bool at_limit = finder.truncated() || hosts.truncated;
+    auto& silent = hosts.unreported_nodes;
     return {std::move(problems),  std::move(silent), traffic_until, after_gap, truncated, active, at_limit,
             incomplete_steps >= 2};
   }
@@ -77,6 +84,7 @@ struct ProblemService::Evaluator {
   ProblemFinder finder;
   CertificateProblems certificates;
   AclCapacityProblem acl_capacity;
+  JoinTokenProblems join_tokens;
   WallTime traffic_until;
   bool after_gap = false;
   bool truncated = false;
@@ -85,8 +93,11 @@ struct ProblemService::Evaluator {
   std::vector<model::ProblemEvent> changes;
 };
 
-ProblemService::ProblemService(ServiceParts parts, TrafficService& traffic)
+ProblemService::ProblemService(ServiceParts parts, TrafficService& traffic, const ReapPlan& reaping,
+                               const RejectedJoins& rejected_joins)
     : parts_(std::move(parts)),
+      reaping_(reaping),
+      rejected_joins_(rejected_joins),
       evaluator_(std::make_shared<Evaluator>()),
       current_(std::make_shared<const Evaluation>()),
       timer_(parts_.loop, [this] { evaluate(); }) {
@@ -100,6 +111,10 @@ ProblemService::ProblemService(ServiceParts parts, TrafficService& traffic)
                                                .help = "The part of meshd_problems that is silenced.",
                                                .labels = {"severity", "kind"},
                                                .expires = true});
+  if (parts_.metrics != nullptr)
+    ending_tokens_ = parts_.metrics->gauge(
+        {"meshd_join_tokens_ending",
+         "Join tokens in use that are at or near their expiry or last use, reported by the leader."});
   timer_.start_after(kProblemEvaluationInterval);
   traffic.subscribe([this](model::TrafficStepPtr step) { on_step(std::move(step)); });
   traffic.set_coverage_check(
@@ -131,8 +146,10 @@ void ProblemService::on_member(const gossip::MemberEvent& event) {
 }
 
 void ProblemService::on_changes(const model::ChangeSet& changes) {
-  for (const model::RowChange& row : changes.rows)
+  for (const model::RowChange& row : changes.rows) {
     if (row.table_id == model::kTableMembers) rejected_.recheck(row.key, parts_.state(), parts_.loop.now());
+    if (row.table_id == model::kTableJoinTokens) changed_ = true;
+  }
 }
 
 void ProblemService::on_loaded() {
@@ -174,8 +191,7 @@ Status ProblemService::report(Request<model::HostReport>& request) {
   const model::Member* member =
       parts_.state().member(request.peer.id.empty() ? parts_.node_id : request.peer.id);
   if (member == nullptr) return error(Code::NotFound, "the reporting host is not a member");
-  hosts_.add(*member, std::move(request.message), parts_.clock.now());
-  changed_ = true;
+  if (hosts_.add(*member, std::move(request.message), parts_.clock.now())) changed_ = true;
   return {};
 }
 
@@ -190,26 +206,29 @@ void ProblemService::evaluate() {
   timer_.start_after(kProblemEvaluationInterval);
   if (evaluating_ || state_lost_) return;
   const State& state = parts_.state();
-  std::optional<model::Problem> rejected;
-  if (parts_.host.serves()) rejected = rejected_.problem(parts_.loop.now(), parts_.clock.now());
-  changed_ = changed_ || rejected.has_value();
+  const WallTime now = parts_.clock.now();
+  std::vector<model::Problem> found;
+  if (parts_.host.serves()) {
+    if (auto rejected = rejected_.problem(parts_.loop.now(), now)) found.push_back(std::move(*rejected));
+    if (auto paused = reap_pause_problem(reaping_.pause().value_or(ReapPause{}), now))
+      found.push_back(std::move(*paused));
+  }
+  changed_ = changed_ || !found.empty();
   // Every change of a check's status is in the history. A server's failure is noticed with the next step.
   if (!changed_ && !current_->active && steps_.empty() && history_hash_ == state.history().hash()) return;
   changed_ = false;
   evaluating_ = true;
   history_hash_ = state.history().hash();
-  Evaluator::Input input{state.catalog(),   state.history(), std::exchange(steps_, {}), {}, {},
-                         parts_.clock.now()};
-  input.rejected_hosts = std::move(rejected);
-  // Reading the reports visits every member, which would stall the Raft loop of a large cluster.
-  std::optional<std::pair<HostReportTable, State>> reports;
+  Evaluator::Input input{.state = state, .steps = std::exchange(steps_, {}), .now = now};
   if (parts_.host.is_leader()) {
-    hosts_.forget_stale(input.now);
-    reports.emplace(hosts_, state);
+    hosts_.forget_stale(now);
+    input.leads = true;
+    input.reports = hosts_;
+    input.rejected_joins = rejected_joins_;
     input.servers = server_statuses(state, parts_.host.core(), parts_.loop.now());
+    input.problems = std::move(found);
   }
-  auto job = [evaluator = evaluator_, input = std::move(input), reports = std::move(reports)]() mutable {
-    if (reports) input.hosts = reports->first.read(reports->second, input.now);
+  auto job = [evaluator = evaluator_, input = std::move(input)]() mutable {
     return std::make_shared<const Evaluation>(evaluator->run(std::move(input)));
   };
   evaluations_.run(std::move(job), [this](std::shared_ptr<const Evaluation> result) {
@@ -222,6 +241,8 @@ void ProblemService::evaluate() {
 
 void ProblemService::update_gauges() {
   if (parts_.metrics == nullptr) return;
+  const auto ending = std::ranges::count(current_->problems, kJoinTokenRule, &model::Problem::rule);
+  ending_tokens_.set(parts_.host.is_leader() ? static_cast<double>(ending) : 0);
   if (!parts_.host.is_leader()) {
     for (const Gauge& gauge : std::exchange(gauges_, {})) gauge.set(0);  // until the series expires
     return;

@@ -13,13 +13,17 @@
 
 namespace mesh::server {
 
+class ReapPlan;
+class RejectedJoins;
 class TrafficService;
 
 inline constexpr std::size_t kProblemReadsMax = 128;
 
 class ProblemService final : public Service {
  public:
-  ProblemService(ServiceParts parts, TrafficService& traffic);
+  // The other services outlive it.
+  ProblemService(ServiceParts parts, TrafficService& traffic, const ReapPlan& reaping,
+                 const RejectedJoins& rejected_joins);
 
   void serve(RpcService& rpc) override;
   void on_role() override;
@@ -51,6 +55,8 @@ class ProblemService final : public Service {
   void update_gauges();
 
   ServiceParts parts_;
+  const ReapPlan& reaping_;
+  const RejectedJoins& rejected_joins_;
   std::shared_ptr<Evaluator> evaluator_;  // used only by the jobs of `evaluations_`
   std::shared_ptr<const Evaluation> current_;
   HostReportTable hosts_;
@@ -58,12 +64,13 @@ class ProblemService final : public Service {
   WallTime elected_{};                        // zero unless this server is the leader
   std::vector<model::TrafficStepPtr> steps_;  // not yet evaluated
   std::uint64_t history_hash_ = 0;            // at the last evaluation
-  bool changed_ = false;                      // a host's report or this server's role, since then
+  bool changed_ = false;                      // a report, a join token or this server's role, since then
   bool evaluating_ = false;
   bool state_lost_ = false;
   GaugeFamily gauge_family_;
   GaugeFamily silenced_family_;
   std::vector<Gauge> gauges_;  // empty unless this server is the leader
+  Gauge ending_tokens_;
   net::Timer timer_;
   net::WorkQueue evaluations_{parts_.loop.ref(), net::WorkerPool::cpu()};
   net::WorkQueue reads_{parts_.loop.ref(),

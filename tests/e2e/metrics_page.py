@@ -26,7 +26,7 @@ Diagnostic metrics are listed only by name, and the response's `HELP` lines desc
 # A metric belongs to the first section whose pattern matches the start of its name, after "meshd_".
 SECTIONS = {
     "HTTP and gRPC requests": r"proxy_(http|grpc|calls)_",
-    "Certificates and tokens": r"(acme|ca|certificate|identity|login|token)_|proxy_(grace|tls|tokens)_",
+    "Certificates and tokens": r"(acme|ca|certificate|identity|join|login|token)_|proxy_(grace|tls|tokens)_",
     "Gateways and APIs": r"(api|gateway|quota)_|proxy_(client|ingress)_",
     "Connections and the proxy": r"(proxy|mesh_tls|egress|registered|rate)_",
     "Federation": r"(peering|mesh_gateway)_",

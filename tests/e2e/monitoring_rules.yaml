@@ -29,6 +29,28 @@ tests:
               summary: "a: the Raft thread is close to its limit, which can cause elections"
               action: "Find the most frequent methods in meshd_rpc_server_calls_total, and reduce those calls or use faster CPUs. More servers do not help."
   - interval: 1m
+    input_series:  # the leader changes
+      - {series: 'meshd_reaping_paused{job="meshd",instance="a"}', values: "1x9 0x10"}
+      - {series: 'meshd_reaping_paused{job="meshd",instance="b"}', values: "0x9 1x10"}
+      - {series: 'meshd_join_tokens_ending{job="meshd",instance="a"}', values: "0x9 2x10"}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: MeshReapingPaused}
+      - {eval_time: 14m, alertname: MeshJoinTokenEnds}
+      - eval_time: 16m
+        alertname: MeshReapingPaused
+        exp_alerts:
+          - exp_labels: {severity: warning, job: meshd}
+            exp_annotations:
+              summary: "Most hosts are unreachable, so the leader does not reap them"
+              action: "Run `meshctl members`. Restore the network of the failed hosts, or run `meshctl cluster remove NODE` for those that are permanently gone."
+      - eval_time: 16m
+        alertname: MeshJoinTokenEnds
+        exp_alerts:
+          - exp_labels: {severity: warning, job: meshd}
+            exp_annotations:
+              summary: "2 join token(s) in use are at or near their expiry or last use"
+              action: "Run `meshctl problems` as root on a server to see each token and the command that replaces it."
+  - interval: 1m
     input_series:  # both expire in 4 days and 5 minutes; one is renewed
       - {series: 'meshd_certificate_expires_seconds{job="meshd",instance="a",service="web"}', values: "345900x3 604800x7"}
       - {series: 'meshd_certificate_expires_seconds{job="meshd",instance="b",service=""}', values: "345900x10"}

@@ -1,5 +1,7 @@
 #include "server/membership/reap_plan.h"
 
+#include "server/problems/cluster_problems.h"
+#include "server/problems/problem_finder.h"
 #include "server/rpc/validate.h"
 #include "server/state/levels.h"
 #include "server/state/members.h"
@@ -170,6 +172,75 @@ TEST_CASE("nothing is reaped while most hosts are unreachable, or just afterward
   EXPECT_EQ(fleet.log.catalog().nodes().size(), 5);
   fleet.pass(minutes(1));
   EXPECT_EQ(fleet.log.catalog().nodes().size(), 3);
+}
+
+TEST_CASE("during a pause, which is a problem, only hosts that stopped cleanly are reaped") {
+  Fleet fleet(1, 0);
+  for (std::uint64_t n = 2; n <= 7; ++n) {
+    REQUIRE(fleet.admit(n, n, Fleet::token(JoinKind::Agent, true)));
+    fleet.start(n);
+  }
+  const auto problem = [&fleet] {
+    return reap_pause_problem(fleet.plan.pause().value_or(ReapPause{}), fleet.log.time)
+        .value_or(model::Problem());
+  };
+  fleet.report({2, 3, 4, 5, 6}, MemberState::Failed);
+  fleet.pass(minutes(1));
+  EXPECT(problem().id.empty());  // it has only just begun
+  fleet.pass(hours(1));
+  EXPECT(problem().cause.starts_with("The leader cannot reach 5 of 7 hosts"));
+  model::Rights one_node =
+      model::Rights::of_rules({{model::AclResource::Node, model::AclAccess::Read, "host-2"}});
+  EXPECT(visible_problems({problem()}, one_node).empty());
+
+  fleet.report({6, 7}, MemberState::Left);  // host 6 was only cut off, and gets its full timeout too
+  fleet.pass(minutes(5));
+  EXPECT_EQ(fleet.log.catalog().nodes().size(), 7);
+  fleet.pass(minutes(2));
+  EXPECT_EQ(fleet.log.catalog().nodes().size(), 5);
+  EXPECT(is_removed(fleet.log.state(), host(7).text()));
+
+  EXPECT(problem().actions.at(1).text.find("at least 3 of them") != std::string::npos);
+  for (const std::uint64_t n : {2U, 3U, 4U}) fleet.log.run(model::MemberRevokeCommand{host(n), {}});
+  fleet.pass(minutes(7));
+  EXPECT(problem().id.empty());
+  EXPECT(!fleet.listed(5));
+}
+
+TEST_CASE("a pause is no problem while it delays nothing") {
+  Fleet fleet(1, 2);
+  fleet.report({2, 3}, MemberState::Failed);
+  const auto is_problem = [&fleet] {
+    return reap_pause_problem(fleet.plan.pause().value_or(ReapPause{}), fleet.log.time).has_value();
+  };
+  fleet.pass(hours(71));
+  EXPECT(!is_problem());
+  fleet.pass(hours(1));
+  EXPECT(is_problem());
+  fleet.plan = ReapPlan({.ordinary = {}});
+  fleet.pass(hours(1));
+  EXPECT(!is_problem());
+}
+
+TEST_CASE("pruning reads the certificates in batches, and misses none that is issued meanwhile") {
+  Fleet fleet(1, 4);
+  fleet.report({2, 3}, MemberState::Failed);
+  fleet.pass_days(90);  // the downtime is recorded after the first 12 hours
+  const auto renew = [&fleet](std::uint64_t n, std::size_t serial, Duration life) {
+    model::LeafIssuedCommand renewal;
+    renewal.leaf = {.serial = std::to_string(serial), .node_id = host(n)};
+    renewal.leaf.not_before = fleet.log.time;
+    renewal.leaf.not_after = fleet.log.time + life;
+    REQUIRE_EQ(fleet.log.run(renewal).code, 0);
+  };
+  for (std::size_t serial = 0; serial <= kPruneScanLeaves; ++serial) renew(4, serial, hours(168));
+  fleet.log.time += hours(13);
+  fleet.pass(minutes(1));
+  EXPECT(!fleet.member(2)->revoked_at);
+  renew(3, 0, hours(1));  // it sorts before the certificates that were already read
+  fleet.pass(minutes(1));
+  EXPECT(fleet.member(2)->revoked_at.has_value());
+  EXPECT(!fleet.member(3)->revoked_at);
 }
 
 TEST_CASE("hosts that shut down cleanly do not pause reaping, even after gossip forgets them") {

@@ -37,8 +37,8 @@ struct Cluster : Applier {
     REQUIRE_EQ(run(web).code, 0);
   }
 
-  void report(WallTime now, Duration uptime = hours(1)) {
-    hosts.add(*state().member(id.text()), {.enabled = true, .uptime = uptime}, now);
+  bool report(WallTime now, Duration uptime = hours(1)) {
+    return hosts.add(*state().member(id.text()), {.enabled = true, .uptime = uptime}, now);
   }
   Names unreported(WallTime now) { return hosts.read(state(), now).unreported_nodes; }
 
@@ -55,6 +55,17 @@ TEST_CASE("a live host is unreported until it reaches the leader, and once it fa
   EXPECT_EQ(cluster.unreported(kNow + hours(1)), Names{"a"});
   cluster.report(kNow + hours(1));
   EXPECT(cluster.unreported(kNow + hours(1)).empty());
+}
+
+TEST_CASE("a host's report needs no evaluation if it repeats that all is well") {
+  Cluster cluster(model::kCommandLevel);
+  const auto changes = [&cluster](Duration after) { return cluster.report(kNow + after, hours(1) + after); };
+  EXPECT(changes({}));
+  EXPECT(!changes(model::kHostReportRefresh));
+  const HostReportTable copy = cluster.hosts;
+  EXPECT(changes(minutes(1)));  // it had fallen silent
+  EXPECT_EQ(copy.read(cluster.state(), kNow + minutes(1)).unreported_nodes, Names{"a"});
+  EXPECT(cluster.report(kNow + seconds(70), seconds(1)));  // it restarted
 }
 
 TEST_CASE("a live host that is not a member is a problem until it joins or stops") {

@@ -105,7 +105,7 @@ class Mesh {
 
   const std::vector<model::Problem>& wait(Duration time) {
     now += time;
-    problems = finder.evaluate({catalog, findings, events, now});
+    problems = finder.evaluate({catalog, findings, events, now, members});
     return problems;
   }
 
@@ -127,6 +127,20 @@ class Mesh {
     check.service_name = service;
     check.status = status;
     put(model::kTableChecks, model::key_on_node(host, check.check_id), encode(check));
+  }
+
+  void set_ephemeral(const std::string& host) {
+    const model::Member member{.node_id = model::NodeId(host), .name = host, .ephemeral = true};
+    members.put(host, decltype(members)::prepare({model::kTableMembers, host, encode(member)}).value());
+  }
+
+  void reap(const std::string& host) {
+    const model::Catalog before = catalog;
+    for (const model::Check* check : before.checks_on(host))
+      put(model::kTableChecks, model::key_on_node(host, check->check_id), std::nullopt);
+    for (const model::ServiceInstance* instance : before.instances_on(host))
+      put(model::kTableInstances, model::key_on_node(host, instance->id), std::nullopt);
+    put(model::kTableNodes, host, std::nullopt);
   }
 
   void set_maintenance(const std::string& host, const std::string& service, bool on) {
@@ -229,6 +243,7 @@ class Mesh {
   std::function<void(model::TrafficStep&)> adjust;
   std::optional<Pool> pool;
   model::Catalog catalog;
+  model::RowTable<model::Member> members;
   std::vector<HostFinding> findings;
   std::vector<model::ProblemEvent> events;
   std::vector<model::Problem> problems;

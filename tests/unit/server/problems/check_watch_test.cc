@@ -1,0 +1,41 @@
+#include "tests/unit/server/problems/simulated_mesh.h"
+
+namespace mesh::server::problem_finder_test {
+
+TEST_CASE("problems: a clean stop of an ephemeral host is quiet while its services have other instances") {
+  Mesh mesh;
+  const std::string stopped(model::kAgentStoppedOutput);
+  const auto after_a_minute = [&mesh] {
+    mesh.wait(seconds(1));
+    return mesh.wait(minutes(1));
+  };
+  mesh.set_ephemeral("b");
+  mesh.set_check("b", "db", CheckStatus::Critical);  // the application stops first
+  mesh.set_check("b", "", CheckStatus::Critical, stopped);
+  REQUIRE(after_a_minute().empty());
+  SUBCASE("and when it is reaped") {
+    mesh.reap("b");
+    EXPECT(mesh.wait(seconds(1)).empty());
+    mesh.set_check("c", "", CheckStatus::Critical);
+    EXPECT_EQ(after_a_minute().at(0).title, "Host c is down");  // the only host of its zone
+  }
+  SUBCASE("unlike a crash") {
+    mesh.set_check("b", "", CheckStatus::Critical, "no response");
+    EXPECT_EQ(after_a_minute().at(0).title, "Host b is down");
+    mesh.reap("b");
+    EXPECT(names(mesh.wait(seconds(1)).at(0), "has since been removed"));
+  }
+  SUBCASE("unlike the stop of an ordinary host") {
+    mesh.set_check("a", "", CheckStatus::Critical, stopped);
+    REQUIRE_EQ(after_a_minute().size(), 1U);
+    EXPECT_EQ(mesh.problems[0].title, "Host a is down");
+  }
+  SUBCASE("but not if it had the last instance") {
+    for (const char* host : {"a", "c"}) mesh.deregister(host, "mail");
+    REQUIRE_EQ(after_a_minute().size(), 1U);
+    EXPECT(mesh.problems[0].severity == ProblemSeverity::Critical);
+    EXPECT_EQ(std::ranges::count(mesh.problems[0].evidence, "mail has no healthy instance."), 1);
+  }
+}
+
+}  // namespace mesh::server::problem_finder_test
