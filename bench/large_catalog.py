@@ -1,4 +1,4 @@
-"""Fills and changes a large catalog through the HTTP API, for scale.py and watches.py."""
+"""Fills and changes a large catalog through the HTTP API."""
 
 import itertools
 import time

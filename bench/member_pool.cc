@@ -210,6 +210,11 @@ void MemberPool::fail(std::size_t member) {
   }
 }
 
+void MemberPool::leave(std::size_t member) {
+  members_[member].running = false;
+  declare(member, MemberState::Left);
+}
+
 void MemberPool::declare(std::size_t member, MemberState state) {
   members_[member].said.state = state;
   spread(member);

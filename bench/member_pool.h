@@ -1,4 +1,4 @@
-// Plays the other members of a large gossip pool to a few real hosts, for member_load.cc.
+// Plays the other members of a large gossip pool to a few real hosts, for member_load.cc and fleet_load.cc.
 //
 // Only the traffic of the real hosts exists. By symmetry, each receives what a member sends: one probe per
 // probe interval, every rumor as often as it is retransmitted, and as many indirect probes as it requests.
@@ -46,6 +46,7 @@ class MemberPool final : private gossip::StreamUser {
   void join(std::size_t member, std::size_t seed);
   // The member loses power. The caller must also make its address unreachable.
   void fail(std::size_t member);
+  void leave(std::size_t member);
 
   void after(Duration delay, UniqueFunction<void()> action);
   [[nodiscard]] Counts counts() const;

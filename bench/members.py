@@ -1,7 +1,7 @@
 """Measures one agent and three servers in a gossip pool of 10,000 members. Needs root.
 
 member_load plays the other members, which are also catalog nodes with one instance each. They open no
-watch streams; watches.py measures those. Exits with 1 if the steady agent exceeds its memory or CPU
+watch streams; fleet.py measures those. Exits with 1 if the steady agent exceeds its memory or CPU
 target, or if there is an election or a false failure.
 """
 

@@ -31,7 +31,7 @@ IN_MEMORY = os.environ.get("MESH_TEST_TMPFS") == "1"
 
 class Host:
     def __init__(self, network, number):
-        self.name = f"{network.name}-{chr(ord('a') + number)}"
+        self.name = f"{network.name}-{chr(ord('a') + number) if number < 26 else number}"
         self.namespace = f"{self.name}-{os.getpid()}"
         self.address = f"10.77.0.{11 + number}"
         self.folder = os.path.join(network.folder, self.name)
