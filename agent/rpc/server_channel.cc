@@ -12,6 +12,9 @@ Status verify_server(const net::CertificateInfo& certificate, const model::Clust
   return error(Code::Denied, "{} is not a server", certificate.uris.front());
 }
 
+// Long enough for a restarted server to settle, and to spread the handshakes of a large fleet.
+constexpr Duration kHomeServerReturn = minutes(2);
+
 struct ServerChannel::Parts {
   Parts(net::Loop& on_loop, net::HandshakePool& pool, Rng rng, ServerChannelOptions with)
       : loop(on_loop),
@@ -21,6 +24,8 @@ struct ServerChannel::Parts {
 
   [[nodiscard]] static ServerChannelOptions hurried(ServerChannelOptions options) {
     options.redial.channel.request_silence_max = kServerSilenceMax;
+    if (options.redial.return_after == Duration{}) options.redial.return_after = kHomeServerReturn;
+    options.redial.probe = {model::kBarrierPath};  // needs a leader, and a state that is current
     return options;
   }
 

@@ -61,6 +61,9 @@ bool is_own_rejection(const Error& why) {
          why.cause == ErrorCause::CertificateNotYetValid || why.cause == ErrorCause::CertificateRejected;
 }
 
+constexpr int kReturnBackoffFactorMax = 5;
+constexpr Duration kReturnDrainTime = minutes(15);  // longer than a blocking query
+
 struct Link {
   Endpoint server;
   MonoTime since;
@@ -71,7 +74,8 @@ struct Link {
 
 struct RpcRedialChannel::Core {
   Core(Loop& on_loop, RpcDialer& with_dialer, Rng with_rng, const RpcRedialOptions& with)
-      : loop(on_loop), dialer(with_dialer), rng(with_rng), options(with), backoff(with.pause_min, with.pause_max), timer(on_loop, [this] { dial(); }) {
+      : loop(on_loop), dialer(with_dialer), rng(with_rng), options(with), backoff(with.pause_min, with.pause_max), timer(on_loop, [this] { dial(); }),
+        return_backoff(with.return_after, kReturnBackoffFactorMax * with.return_after), return_timer(on_loop, [this] { dial_home(); }) {
     state.since = loop.now();
     state.reason = "no server is known";
   }
@@ -83,10 +87,16 @@ struct RpcRedialChannel::Core {
   void dial();
   void dialled(Result<std::unique_ptr<ByteStream>> result);
   void attempt_failed(const Error& why);
-  void connected(std::unique_ptr<ByteStream> stream);
+  [[nodiscard]] std::unique_ptr<Link> make_link(const Endpoint& server, std::unique_ptr<ByteStream> stream);
+  void connected(std::unique_ptr<Link> link, Duration drain_time);
+  void cancel_return();
+  void plan_return();
+  void dial_home();
+  void probe_home(Result<std::unique_ptr<ByteStream>> result);
+  void home_probed(bool is_fit);
   void closed(Link* link, const Status& why);
   void going_away(Link* link);
-  void drain(std::unique_ptr<Link> link);
+  void drain(std::unique_ptr<Link> link, Duration time_max);
   void lost_server(const Link& link, const Error& why);
   void tell();
   [[nodiscard]] Error not_connected() const { return error(Code::Unavailable, "not connected to a server: {}", state.reason); }
@@ -112,6 +122,14 @@ struct RpcRedialChannel::Core {
   RpcLinkState state;
   RpcPingIntervals ping_intervals;
   UniqueFunction<void()> on_change;
+
+  // The return to the home server. `current` carries the calls until it has succeeded.
+  Endpoint home;
+  Backoff return_backoff;
+  Timer return_timer;
+  std::unique_ptr<RpcDial> return_attempt;
+  std::unique_ptr<Link> candidate;
+  std::unique_ptr<RpcCall> probe;  // on the candidate
 };
 
 void RpcRedialChannel::Core::tell() {
@@ -131,7 +149,11 @@ void RpcRedialChannel::Core::set_endpoints(std::vector<Endpoint> list) {
   const auto added = static_cast<std::size_t>(std::stable_partition(endpoints.begin(), endpoints.end(), [&](const Endpoint& each) {
                                                 return !std::binary_search(before.begin(), before.end(), each);
                                               }) - endpoints.begin());
-  if (!keeps || (added != 0 && rng.below(endpoints.size()) < added)) dial_now();
+  const bool moves = added != 0 && rng.below(endpoints.size()) < added;
+  if (moves) home = endpoints.front();
+  else if (!endpoints.empty() && std::ranges::count(endpoints, home) == 0) home = endpoints[added];
+  if (!keeps || moves) dial_now();
+  else plan_return();
 }
 
 void RpcRedialChannel::Core::renew() {
@@ -150,6 +172,7 @@ void RpcRedialChannel::Core::start_round() {
 // Forgets what was under way.
 void RpcRedialChannel::Core::dial_now() {
   attempt.reset();
+  cancel_return();
   start_round();
   backoff.reset();
   dial();
@@ -167,7 +190,7 @@ void RpcRedialChannel::Core::dial() {
 
 void RpcRedialChannel::Core::dialled(Result<std::unique_ptr<ByteStream>> result) {
   loop.destroy_later(std::move(attempt));
-  if (result.ok()) connected(std::move(*result));
+  if (result.ok()) connected(make_link(dialling, std::move(*result)), options.drain_time_max);
   else attempt_failed(result.error());
 }
 
@@ -191,19 +214,62 @@ void RpcRedialChannel::Core::attempt_failed(const Error& why) {
   timer.start_at(at);
 }
 
-void RpcRedialChannel::Core::connected(std::unique_ptr<ByteStream> stream) {
-  if (current != nullptr) drain(std::move(current));
-  current = std::make_unique<Link>(Link{dialling, loop.now(), nullptr});
-  ++generation;
-  Link* link = current.get();
+std::unique_ptr<Link> RpcRedialChannel::Core::make_link(const Endpoint& server, std::unique_ptr<ByteStream> stream) {
+  auto owned = std::make_unique<Link>(Link{server, loop.now(), nullptr});
+  Link* link = owned.get();
   link->channel = std::make_unique<RpcHttp2Channel>(std::move(stream), options.channel,
                                                     [this, link](const Status& why) { closed(link, why); });
   link->channel->set_on_going_away([this, link] { going_away(link); });
-  link->channel->set_ping_intervals(ping_intervals);
+  return owned;
+}
+
+void RpcRedialChannel::Core::connected(std::unique_ptr<Link> link, Duration drain_time) {
+  if (current != nullptr) drain(std::move(current), drain_time);
+  current = std::move(link);
+  ++generation;
+  current->channel->set_ping_intervals(ping_intervals);
   start_round();
   refused = false;
-  state = RpcLinkState{.connected = true, .server = dialling, .since = link->since};
+  state = RpcLinkState{.connected = true, .server = current->server, .since = current->since};
+  return_backoff.reset();
+  plan_return();
   tell();
+}
+
+void RpcRedialChannel::Core::cancel_return() {
+  return_timer.stop();
+  return_attempt.reset();
+  probe.reset();
+  if (candidate != nullptr) loop.destroy_later(std::move(candidate));
+}
+
+// While another connection is being made, connected() plans it.
+void RpcRedialChannel::Core::plan_return() {
+  cancel_return();
+  const bool is_settled = current != nullptr && attempt == nullptr && timer.deadline() == kNever;
+  if (is_settled && options.return_after != Duration::zero() && current->server != home)
+    return_timer.start_after(return_backoff.next_jittered(rng));
+}
+
+void RpcRedialChannel::Core::dial_home() {
+  return_attempt = dialer.dial(home, loop.now() + options.connect_time_max,
+                               [this](Result<std::unique_ptr<ByteStream>> result) { probe_home(std::move(result)); });
+}
+
+// A connection that breaks fails its probe, so closed() and going_away() can ignore the candidate.
+void RpcRedialChannel::Core::probe_home(Result<std::unique_ptr<ByteStream>> result) {
+  loop.destroy_later(std::move(return_attempt));
+  if (!result.ok()) return plan_return();
+  candidate = make_link(home, std::move(*result));
+  probe = candidate->channel->call(options.probe, {}, loop.now() + options.connect_time_max,
+                                   [this](const Result<Bytes>& reply) { home_probed(reply.ok()); });
+}
+
+void RpcRedialChannel::Core::home_probed(bool is_fit) {
+  loop.destroy_later(std::move(probe));
+  if (!is_fit || !candidate->channel->accepting()) return plan_return();
+  next = static_cast<std::size_t>(std::ranges::find(endpoints, home) - endpoints.begin()) + 1;
+  connected(std::move(candidate), kReturnDrainTime);
 }
 
 void RpcRedialChannel::Core::closed(Link* link, const Status& why) {
@@ -220,12 +286,13 @@ void RpcRedialChannel::Core::closed(Link* link, const Status& why) {
 
 void RpcRedialChannel::Core::going_away(Link* link) {
   if (link != current.get()) return;
-  drain(std::move(current));
+  drain(std::move(current), options.drain_time_max);
   lost_server(*link, error(Code::Unavailable, "the server is going away"));
 }
 
 // New calls have no connection from here; another one is sought unless that is under way.
 void RpcRedialChannel::Core::lost_server(const Link& link, const Error& why) {
+  cancel_return();
   state.connected = false;
   state.since = loop.now();
   state.server = link.server;
@@ -238,8 +305,8 @@ void RpcRedialChannel::Core::lost_server(const Link& link, const Error& why) {
   tell();
 }
 
-void RpcRedialChannel::Core::drain(std::unique_ptr<Link> link) {
-  link->channel->shut_down(loop.now() + options.drain_time_max);
+void RpcRedialChannel::Core::drain(std::unique_ptr<Link> link, Duration time_max) {
+  link->channel->shut_down(loop.now() + time_max);
   draining.push_back(std::move(link));
   if (draining.size() <= options.draining_max) return;
   loop.destroy_later(std::move(draining.front()));

@@ -181,4 +181,48 @@ TEST_CASE("redial: when servers are added, some of the channels move there and n
   for (auto& channel : channels) EXPECT(channel->state().connected);
 }
 
+TEST_CASE("redial: channels return to a server once it passes the probe, and their open calls finish") {
+  constexpr RpcMethod kProbe{"/test.Service/Probe"};
+  Loop loop{"test"};
+  PlainDialer dialer{loop};
+  NamedServer a(loop, "a"), b(loop, "b");
+  std::vector<RpcReply> parked;
+  std::size_t probes = 0;
+  bool fit = false;
+  a.rpc.handle(kProbe, [&](RpcRequest, RpcReply reply) { parked.push_back(std::move(reply)); });
+  b.rpc.handle(kProbe, [&](RpcRequest, RpcReply reply) {
+    ++probes;
+    reply.finish(fit ? Result<Bytes>(Bytes()) : error(Code::Unavailable, "no leader"));
+  });
+  b.ends->sockets.reset();
+  RpcRedialOptions options = quick();
+  options.return_after = milliseconds(20);
+  options.probe = kProbe;
+  std::vector<std::unique_ptr<RpcRedialChannel>> channels;
+  for (std::uint64_t i = 0; i < 16; ++i) {
+    channels.push_back(std::make_unique<RpcRedialChannel>(loop, dialer, Rng(i), options));
+    channels.back()->set_endpoints({a.where, b.where});
+  }
+  const auto connected_to = [&](const Endpoint& server) {
+    return std::ranges::count_if(channels, [&](const auto& each) { return each->state().connected && each->state().server == server; });
+  };
+  REQUIRE(wait_for(loop, [&] { return connected_to(a.where) == 16; }));
+  std::size_t succeeded = 0;
+  std::vector<std::unique_ptr<RpcCall>> calls;
+  for (const auto& channel : channels) {
+    channel->set_on_change([&channel] { EXPECT(channel->state().connected); });
+    calls.push_back(channel->call(kProbe, "", loop.now() + kTestPatience, [&](const Result<Bytes>& got) { succeeded += got.ok() ? 1U : 0U; }));
+  }
+
+  const auto again = StreamListener::listen(loop, b.where, {}, [&](std::unique_ptr<Stream> stream) { b.ends->rpc.adopt(std::move(stream), b.ends->peer); });
+  REQUIRE(again.ok());
+  REQUIRE(wait_for(loop, [&] { return probes >= 16 && parked.size() == 16; }));
+  EXPECT_EQ(connected_to(a.where), 16);
+  fit = true;
+  REQUIRE(wait_for(loop, [&] { return connected_to(b.where) >= 4; }));
+  for (RpcReply& reply : parked) reply.finish(Bytes());
+  REQUIRE(wait_for(loop, [&] { return succeeded == 16 && a.ends->rpc.connections() + b.ends->rpc.connections() == 16; }));
+  EXPECT_GE(connected_to(a.where), 4);
+}
+
 }  // namespace mesh::net::rpc_redial_test
