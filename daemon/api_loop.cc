@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "agent/callers/host_view.h"
+#include "agent/rpc/watch_news.h"
 #include "agent/ui/files.h"
 #include "base/os/file.h"
 #include "base/telemetry/log.h"
@@ -306,6 +307,7 @@ void ApiLoop::show_view() {
   const MonoTime now = loop().now();
   view_ = grace_limit_.view_at(now);
   grace_timer_.start_at(grace_limit_.next_deadline(now));
+  channel_->set_ping_intervals(agent::api_channel_pings(view_->heartbeat_interval));
   api_->publish(view_);
   show_zone();
 }

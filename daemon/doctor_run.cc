@@ -165,7 +165,8 @@ void Doctor::run_checks() {
     report->set(Outdated, {});
   } else {
     input.servers->ask<model::Rollout>(
-        {model::kRolloutPath}, encode(model::RolloutReport{.level = model::kTokenSecretsLevel}),
+        {model::kRolloutPath},
+        encode(model::RolloutReport{.level = model::kTokenSecretsLevel, .outdated_only = true}),
         now + kLeaderStatusTimeout,
         [report, has_peers, readable_secrets](const Result<model::Rollout>& result) {
           doctor::Findings findings;

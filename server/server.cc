@@ -32,6 +32,7 @@
 #include "server/membership/expired_servers.h"
 #include "server/membership/own_row.h"
 #include "server/membership/reap_duty.h"
+#include "server/rpc/notice_service.h"
 #include "server/rpc/read_service.h"
 #include "server/rpc/write_service.h"
 #include "server/traffic/canary_duty.h"
@@ -143,6 +144,9 @@ void Server::make_services(const ServerOptions& options) {
       loop_, *source_, metrics_, [this](const std::string& node_id) { on_stream_end(node_id); })));
   watches_ = &reads.watches();
   reads.watches().share_with(options.shared_catalog);
+  auto& notices = add_service<NoticeService>();
+  notice_source_ = notices.source();
+  reads.watches().set_notice_source(notice_source_);
   auto& membership = add_service<MembershipDuty>(options.membership, options.keeps_membership);
   add_service<WriteService>(options.kv_bytes_max, reads.watches(), membership);
   cluster_ = &add_service<ClusterService>(options.membership.autopilot, options.kv_bytes_max);
@@ -170,7 +174,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<RateDuty>();
   add_service<QuotaService>();
   add_service<ApiUsageService>();
-  auto& rollout = add_service<RolloutService>();
+  auto& rollout = add_service<RolloutService>(notices);
   add_service<AcmeDuty>(rollout, options.acme_dns_hook);
   peering_ = &add_service<PeeringService>();
   add_service<PeeringAdmin>(*peering_, reads.watches());

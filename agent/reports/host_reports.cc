@@ -26,6 +26,11 @@ bool is_present_fault(const model::Finding& finding) {
           std::ranges::count(kFaultWarnings, finding.check) != 0);
 }
 
+Duration refresh_granted(const Bytes& reply) {
+  const auto receipt = decode<model::HostReportReceipt>(reply);
+  return receipt.ok() ? std::min(receipt->refresh, model::kHostReportRefreshMax) : Duration{};
+}
+
 struct LocalChecks {
   std::vector<model::Finding> findings;
   std::vector<ServiceFact> services;
@@ -167,7 +172,7 @@ void HostReports::send() {
   call_ = servers_.call(
       {model::kHostReportPath}, encode(report), loop_.now() + kHostReportTimeout,
       [this, refresh](const Result<Bytes>& reply) {
-        if (reply.ok()) return send_timer_.start_after(refresh);
+        if (reply.ok()) return send_timer_.start_after(std::max(refresh, refresh_granted(*reply)));
         const bool is_released = reply.error().code == Code::Unsupported;
         send_timer_.start_after(is_released ? model::kDisabledHostReportRefresh : kHostReportRetry);
       });

@@ -1,5 +1,6 @@
 // Runs the cheap, local checks of `doctor` every 15 s and reports their faults to the leader: when they
-// change, in each term, and every 10 s. Without remote diagnostics, it reports only that they are off.
+// change, in each term, and every 10 s or as the leader says. Without remote diagnostics, it reports only
+// that they are off.
 //
 // Thread: the agent loop, with the checks on the blocking pool. The loop and the channel outlive the object.
 #pragma once

@@ -18,7 +18,7 @@ struct WatchNews {
   std::uint64_t index = 0;  // of the agent's catalog
 };
 
-inline constexpr Duration kHeartbeatDelayMax = seconds(1);  // a later one causes a ping
+inline constexpr Duration kHeartbeatDelayMax = seconds(1);        // a later one causes a ping
 inline constexpr Duration kIdleServerPingInterval = seconds(35);  // the server's own pings come first
 
 // A server that slows its heartbeats has many agents, so they ping it less often too. This is for the channel

@@ -59,6 +59,9 @@ void Replica::subscribe() {
   }
   if (!distrust_) request.known_index = std::max(request.known_index, index_floor_);
   request.shares_catalog = shared_ != nullptr;
+  request.reads_notices = true;
+  awaits_notice_ = true;
+  moving_ = false;
   if (wanted_topics_) sent_topics_ = wanted_topics_();
   request.topics.assign(sent_topics_.begin(), sent_topics_.end());
   topics_stale_ = false;
@@ -108,12 +111,18 @@ void Replica::on_message(ByteView bytes) {
   Status status = message.ok() ? take(std::move(message).value()) : Status(std::move(message).error());
   if (!status.ok()) return drop_stream(status.error());
   // Waiting for the old connection to close would look like an outage of the servers.
-  if (!snapshot_ && stream_generation_ != channel_.generation()) return subscribe();
+  moving_ = false;
+  if (!snapshot_ && stream_generation_ != channel_.generation()) {
+    subscribe();
+    moving_ = true;
+    return;
+  }
   silence_.start_after(kReplicaSilenceMax);
 }
 
 Status Replica::take(model::WatchMessage message) {
   const Duration leader_contact = message.leader_contact;
+  take_notice(message);
   const bool complete = message.kind != model::WatchKind::SnapshotBegin && message.kind != model::WatchKind::SnapshotRows;
   switch (message.kind) {
     case model::WatchKind::SnapshotBegin:
@@ -136,6 +145,13 @@ Status Replica::take(model::WatchMessage message) {
   send_awaited_index();
   on_change_();
   return {};
+}
+
+void Replica::take_notice(const model::WatchMessage& message) {
+  if (message.kind != model::WatchKind::Heartbeat && message.kind != model::WatchKind::SnapshotEnd) return;
+  if (std::exchange(awaits_notice_, false) || message.member_changed) ++news_.member_revision;
+  news_.notice = message.notice;
+  channel_.set_ping_intervals(watch_channel_pings(heartbeat_interval()));
 }
 
 Status Replica::take_heartbeat(const model::WatchMessage& message) {
@@ -180,6 +196,8 @@ Status Replica::take_snapshot_end(const model::WatchMessage& message) {
 }
 
 void Replica::on_end(Status status) {
+  // The new server may have been a moment behind the old one. It catches up before it rejects a stream.
+  if (moving_ && !status.ok() && status.error().code == Code::Unavailable) return subscribe();
   drop_stream(status.ok() ? error(Code::Unavailable, "the server closed the stream") : status.error());
 }
 
@@ -195,6 +213,8 @@ void Replica::drop_stream(const Error& why) {
   const bool was_ahead = failure_ && failure_->code == model::kServersRevertedCode;
   const bool announce = std::exchange(connected_, false) || was_ahead || why.code == model::kServersRevertedCode;
   failure_ = why;
+  news_.notice.reset();
+  channel_.set_ping_intervals({});
   silence_.stop();
   update_.stop();
   snapshot_.reset();

@@ -33,9 +33,11 @@ std::string rollout_text(const model::Rollout& rollout) {
 Status show_rollout(Invocation& run) {
   MESH_TRY(client, run.client());
   const MonoTime end = mono_now() + client->timeout();
+  std::string version;  // of the policy when the wait began, if the cluster is large
   for (;; client->pause(kRolloutLookAgain)) {
-    MESH_TRY(json, client->get_json(fmt::format("/v1/mesh/rollout?min-level={}", UINT32_MAX)));
+    MESH_TRY(json, client->get_json(fmt::format("/v1/mesh/rollout?min-level={}{}", UINT32_MAX, version)));
     MESH_TRY(rollout, from_json<model::Rollout>(json));
+    if (version.empty() && rollout.index != 0) version = fmt::format("&min-index={}", rollout.index);
     const bool waits = run.has("wait") && std::any_of(rollout.behind.begin(), rollout.behind.end(), [](const model::RolloutNode& node) { return node.alive; });
     if (waits && mono_now() < end) continue;
     if (!run.has("file") || !run.json()) run.show(json, rollout_text(rollout));  // 'apply' has JSON of its own

@@ -16,7 +16,7 @@ inline constexpr std::size_t kHostRestartsMax = 64;
 inline constexpr Duration kRestartReportPeriod = minutes(10);
 // An unchanged report is repeated this often, which shows that the host can reach the leader.
 inline constexpr Duration kHostReportRefresh = seconds(10);
-inline constexpr Duration kHostReportRefreshMax = minutes(1);  // in a large cluster
+inline constexpr Duration kHostReportRefreshMax = minutes(1);       // in a large cluster
 inline constexpr Duration kDisabledHostReportRefresh = minutes(5);  // without remote diagnostics
 
 #define MESH_PROBLEMS_REQUEST_FIELDS(F)                                                        \

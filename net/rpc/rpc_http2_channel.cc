@@ -75,10 +75,7 @@ struct RpcHttp2Channel::Core final : Http2SessionObserver, std::enable_shared_fr
     added = MessageBytes{family.with({method.path, "sent"}), family.with({method.path, "received"})};
     return added;
   }
-  void update_pings() const {
-    if (session == nullptr) return;
-    session->set_keepalive_interval(std::max(options.keepalive_interval, open.empty() ? pings.idle : pings.in_use));
-  }
+  void update_pings() const;
 
   Loop& loop;
   RpcHttp2ChannelOptions options;
@@ -108,6 +105,7 @@ class ClientEnd : public RpcHalf {
   }
   ~ClientEnd() override { leave(error(Code::Cancelled, "")); }
 
+  [[nodiscard]] RpcMethod method() const { return method_; }
   // Sends the request, or fails on the next turn.
   void begin(Bytes request, MonoTime deadline, bool end);
   // Not inside the call that is on the stack.
@@ -290,6 +288,12 @@ bool Http2RpcStream::send(SharedBytes message) {
 }
 
 }  // namespace
+
+void RpcHttp2Channel::Core::update_pings() const {
+  if (session == nullptr) return;
+  const bool idle = open.empty() || (open.size() == 1 && (*open.begin())->method().path == pings.standing.path);
+  session->set_keepalive_interval(std::max(options.keepalive_interval, idle ? pings.idle : pings.in_use));
+}
 
 RpcHttp2Channel::RpcHttp2Channel(std::unique_ptr<ByteStream> stream, const RpcHttp2ChannelOptions& options,
                                  UniqueFunction<void(const Status&)> on_closed)

@@ -329,6 +329,10 @@ bool ServerStream::give_up(Error why) {
   return true;
 }
 
+// Agents' further connections are pinged less often. Gossip detects a dead host in either case.
+constexpr std::size_t kOftenPingedConnectionsMax = 400;
+constexpr Duration kCrowdedPingInterval = seconds(30);
+
 Http2Options server_options(const RpcHttp2ListenerOptions& options, const RpcMetrics& metrics, bool joining) {
   Http2Options http2;
   http2.streams_max = joining ? kJoiningStreamsMax : kStreamsMax;
@@ -355,8 +359,10 @@ RpcHttp2Listener::Core::Connection::Connection(Core& core, std::unique_ptr<ByteS
     life_.emplace(core.loop, [this] { session_->close(error(Code::Timeout, "the join connection timed out")); });
     life_->start_after(core.options.joining_time_max);
   }
-  session_ = std::make_unique<Http2Session>(std::move(stream), Http2Session::Role::Server,
-                                            server_options(core.options, core.metrics, joining()), *this);
+  Http2Options http2 = server_options(core.options, core.metrics, joining());
+  if (peer_.kind == RpcPeer::Kind::Agent && core.connections.size() >= kOftenPingedConnectionsMax)
+    http2.keepalive_interval = std::max(http2.keepalive_interval, kCrowdedPingInterval);
+  session_ = std::make_unique<Http2Session>(std::move(stream), Http2Session::Role::Server, http2, *this);
 }
 
 RpcHttp2Listener::Core::Connection::~Connection() {

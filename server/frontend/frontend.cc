@@ -39,6 +39,7 @@ Frontend::Frontend(net::Loop& loop, Server& server, const net::LocalRpcListener&
       bridge_(loop, server.loop().ref(), raft_calls) {}
 
 void Frontend::start() {
+  reads_.watches().set_notice_source(server_.notice_source());
   reads_.serve(dispatch_);
   replica_.connect(server_.start_feed(replica_.queue()), reads_);
   for (const std::string_view path : server_.rpc().paths())

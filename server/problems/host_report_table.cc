@@ -1,5 +1,7 @@
 #include "server/problems/host_report_table.h"
 
+#include <algorithm>
+
 #include "model/releases.h"
 #include "server/problems/problem_events.h"
 #include "server/state/agent_levels.h"
@@ -35,7 +37,13 @@ model::ProblemEvent agent_restart_event(const model::Catalog& catalog, const mod
 
 }  // namespace
 
-bool HostReportTable::add(const model::Member& member, model::HostReport report, WallTime now) {
+Duration host_report_refresh(std::size_t members) {
+  const Duration spread = seconds(static_cast<std::int64_t>(members / kHostReportsPerSecond));
+  return std::clamp(spread, model::kHostReportRefresh, model::kHostReportRefreshMax);
+}
+
+bool HostReportTable::add(const model::Member& member, model::HostReport report, WallTime now,
+                          Duration refresh) {
   model::sanitize(report);
   const Host* before = hosts_.find(member.node_id.text());
   const bool is_first = before == nullptr;
@@ -51,6 +59,7 @@ bool HostReportTable::add(const model::Member& member, model::HostReport report,
   if (is_first) host.first_received = now;
   host.enabled = report.enabled;
   host.received = now;
+  host.silence_max = 2 * refresh;
   host.restarts = std::move(report.restarts);
   host.findings.clear();
   for (model::ReportedFinding& reported : report.findings)
@@ -60,8 +69,8 @@ bool HostReportTable::add(const model::Member& member, model::HostReport report,
 }
 
 bool HostReportTable::Host::is_uneventful(WallTime now) const {
-  return enabled && std::chrono::abs(now - received) <= kHostSilenceMax && findings.empty() &&
-         restarts.empty() && !(restarted && now - started < kProblemEventPeriod);
+  return enabled && std::chrono::abs(now - received) <= silence_max && findings.empty() && restarts.empty() &&
+         !(restarted && now - started < kProblemEventPeriod);
 }
 
 void HostReportTable::forget_stale(WallTime now) {
@@ -97,7 +106,7 @@ void HostReportTable::add_contents(Contents& contents, const State& state, const
       contents.unreported_nodes.push_back(member.name);
     return;
   }
-  if (!host->enabled || std::chrono::abs(now - host->received) > kHostSilenceMax)
+  if (!host->enabled || std::chrono::abs(now - host->received) > host->silence_max)
     contents.unreported_nodes.push_back(member.name);
   if (!host->enabled) return;
   if (contents.findings.size() + host->findings.size() <= kProblemFindingsMax)

@@ -7,8 +7,12 @@
 
 namespace mesh::server {
 
-inline constexpr std::size_t kProblemFindingsMax = 1024;  // of all hosts, in one evaluation
-inline constexpr Duration kHostSilenceMax = 2 * model::kHostReportRefresh;
+inline constexpr std::size_t kProblemFindingsMax = 1024;                    // of all hosts, in one evaluation
+inline constexpr Duration kHostSilenceMax = 2 * model::kHostReportRefresh;  // with the shortest refresh
+inline constexpr std::size_t kHostReportsPerSecond = 50;
+
+// How often hosts are to repeat an unchanged report.
+[[nodiscard]] Duration host_report_refresh(std::size_t members);
 
 class HostReportTable {
  public:
@@ -20,7 +24,9 @@ class HostReportTable {
   };
 
   // Returns false if the report only repeats that the host has nothing to report.
-  bool add(const model::Member& member, model::HostReport report, WallTime now);
+  // The host counts as silent after twice `refresh`.
+  bool add(const model::Member& member, model::HostReport report, WallTime now,
+           Duration refresh = model::kHostReportRefresh);
   // Frees the reports that were not refreshed. Only one call a minute visits them.
   void forget_stale(WallTime now);
   // Covers the live members only. Ignores reports that were not refreshed.
@@ -34,6 +40,7 @@ class HostReportTable {
     bool enabled = false;
     WallTime first_received;
     WallTime received;
+    Duration silence_max = kHostSilenceMax;
     WallTime started;
     bool restarted = false;  // `started` is not the first start after joining
     std::vector<HostFinding> findings;

@@ -187,12 +187,13 @@ void ProblemService::read(Request<model::ProblemsRequest>& request, net::RpcRepl
                 [reply = std::move(reply)](Bytes response) mutable { reply.finish(std::move(response)); });
 }
 
-Status ProblemService::report(Request<model::HostReport>& request) {
+Result<model::HostReportReceipt> ProblemService::report(Request<model::HostReport>& request) {
   const model::Member* member =
       parts_.state().member(request.peer.id.empty() ? parts_.node_id : request.peer.id);
   if (member == nullptr) return error(Code::NotFound, "the reporting host is not a member");
-  if (hosts_.add(*member, std::move(request.message), parts_.clock.now())) changed_ = true;
-  return {};
+  const Duration refresh = host_report_refresh(parts_.state().members().size());
+  if (hosts_.add(*member, std::move(request.message), parts_.clock.now(), refresh)) changed_ = true;
+  return model::HostReportReceipt{refresh};
 }
 
 void ProblemService::on_step(model::TrafficStepPtr step) {

@@ -49,7 +49,7 @@ class ProblemService final : public Service {
   };
 
   void read(Request<model::ProblemsRequest>& request, net::RpcReply reply);
-  [[nodiscard]] Status report(Request<model::HostReport>& request);
+  [[nodiscard]] Result<model::HostReportReceipt> report(Request<model::HostReport>& request);
   void on_step(model::TrafficStepPtr step);
   void evaluate();
   void update_gauges();

@@ -7,6 +7,7 @@
 #include "base/telemetry/log.h"
 #include "base/mutant.h"
 #include "base/token_bucket.h"
+#include "model/policy/rollout.h"
 
 namespace mesh::server {
 
@@ -16,6 +17,8 @@ constexpr DecodeLimits kWatchUpdateLimits{.size_max = std::size_t{2} << 20, .mem
 
 // Each update is charged time, always less than an agent pauses after it. A stream may run this far ahead.
 constexpr Duration kWatchUpdateBurst = seconds(1);
+
+constexpr Duration kHeartbeatTick = milliseconds(100);
 
 Duration cost_of_update(std::size_t topics, std::size_t bytes) {
   return microseconds(static_cast<std::int64_t>(10 + 50 * topics + bytes / 10));
@@ -35,7 +38,8 @@ std::uint64_t generation_of(const model::Catalog& catalog) {
 class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
  public:
   Subscriber(WatchHub& hub, const model::WatchRequest& request, Feed kind, std::unique_ptr<net::RpcServerStream> stream)
-      : id(++hub.last_id_), feed(kind), has_topics(!request.topics.empty()), node_id(request.node_id), hub_(hub), stream_(std::move(stream)) {
+      : id(++hub.last_id_), feed(kind), has_topics(!request.topics.empty()), reads_notices(request.reads_notices),
+        node_id(request.node_id), hub_(hub), stream_(std::move(stream)) {
     stream_->set_observer(this);
   }
   ~Subscriber() override { stop_observing(); }
@@ -77,7 +81,9 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
   const StreamId id;
   const Feed feed;
   const bool has_topics;
+  const bool reads_notices;
   const std::string node_id;
+  std::uint64_t heartbeat_tick = 0;  // when the next one is due
   TokenBucket update_budget{kWatchUpdateBurst};
 
  private:
@@ -103,6 +109,7 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
     if (message.kind == model::WatchKind::Delta) message.leader_contact = hub_.source_.leader_contact();
     if (message.kind == model::WatchKind::SnapshotEnd) {
       message.leader_contact = hub_.source_.leader_contact();
+      message.notice = hub_.notice_;
       queue_.pop_front();
       --snapshots_;
     }
@@ -197,7 +204,10 @@ void WatchHub::on_changes(const model::ChangeSet& changes, const model::Catalog&
   for (const model::RowChange& row : changes.rows) {
     if (model::is_catalog_table(row.table_id)) message.rows.push_back(row);
   }
-  if (message.rows.empty()) return release_waiting(changes.index);
+  if (message.rows.empty()) {
+    notify_members(changes);
+    return release_waiting(changes.index);
+  }
   set_catalog(catalog);
   message.kind = model::WatchKind::Delta;
   message.index = changes.index;
@@ -210,6 +220,7 @@ void WatchHub::on_changes(const model::ChangeSet& changes, const model::Catalog&
     deliveries.emplace_back(id, subscribers_.at(id)->feed == Feed::Complete ? delta.bytes : heartbeat(Feed::Heartbeats, changes.index));
   keep(std::move(delta));
   deliver(deliveries);
+  notify_members(changes);
   release_waiting(changes.index);
   update_mode();
 }
@@ -253,18 +264,95 @@ void WatchHub::keep(Delta delta) {
 
 // --- heartbeats
 
-net::SharedBytes WatchHub::heartbeat(Feed feed, std::uint64_t index) const {
+model::WatchMessage WatchHub::heartbeat_message(Feed feed, std::uint64_t index) const {
   model::WatchMessage message;
   message.kind = model::WatchKind::Heartbeat;
   message.index = index;
   if (feed != Feed::Heartbeats) message.hashes = feed == Feed::Topics ? router_->table_hashes() : catalog_.table_hashes();
   message.leader_contact = source_.leader_contact();
-  return shared(message);
+  message.notice = notice_;
+  return message;
+}
+
+net::SharedBytes WatchHub::heartbeat(Feed feed, std::uint64_t index) const { return shared(heartbeat_message(feed, index)); }
+
+std::uint64_t WatchHub::current_tick() const { return static_cast<std::uint64_t>((loop_.now() - started_) / kHeartbeatTick); }
+
+Duration WatchHub::heartbeat_interval() const { return notice_ ? notice_->heartbeat_interval : kHeartbeatInterval; }
+
+// Once heartbeats are slowed, each stream has its own place in the period. That also spreads the calls with which
+// agents react to a notice.
+std::uint64_t WatchHub::next_slot(StreamId id, Duration period) const {
+  const auto ticks = static_cast<std::uint64_t>(period / kHeartbeatTick);
+  const std::uint64_t now = current_tick();
+  return now + ticks - (now + (heartbeat_interval() > kHeartbeatInterval ? id : 0)) % ticks;
+}
+
+void WatchHub::schedule_heartbeat(Subscriber& subscriber) const {
+  subscriber.heartbeat_tick = next_slot(subscriber.id, subscriber.reads_notices ? heartbeat_interval() : kHeartbeatInterval);
 }
 
 void WatchHub::on_timer() {
-  send_heartbeats(true);
-  timer_.start_after(kHeartbeatInterval);
+  refresh_notice();
+  send_due_heartbeats();
+  arm_timer();
+}
+
+// A small cluster with a leader has nothing to do between its heartbeats.
+void WatchHub::arm_timer() {
+  const bool every_tick = notice_ && !subscribers_.empty() &&
+                          (notice_->leader.empty() || heartbeat_interval() > kHeartbeatInterval ||
+                           catalog_.node_count() > model::kEagerRolloutMembersMax);
+  const std::uint64_t tick = every_tick ? current_tick() + 1 : next_slot(0, kHeartbeatInterval);
+  timer_.start_at(std::min(timer_.deadline(), started_ + kHeartbeatTick * static_cast<std::int64_t>(tick)));
+}
+
+// A new leader waits for slowed heartbeats, because every agent then calls it several times.
+void WatchHub::refresh_notice() {
+  if (!source_.notice) return;
+  model::ServerNotice next = source_.notice();
+  const std::size_t steps = (subscribers_.size() + limits_.heartbeats_per_second - 1) / limits_.heartbeats_per_second;
+  next.heartbeat_interval = std::clamp(kHeartbeatInterval * static_cast<std::int64_t>(steps), kHeartbeatInterval, model::kWatchHeartbeatMax);
+  const bool slowed = next.heartbeat_interval > kHeartbeatInterval;
+  const bool urgent = notice_ && (next.rollout_index != notice_->rollout_index || (!slowed && next.leader != notice_->leader));
+  notice_ = std::move(next);
+  if (!urgent) return;
+  for (const auto& [id, subscriber] : subscribers_)
+    if (subscriber->reads_notices) subscriber->heartbeat_tick = std::min(subscriber->heartbeat_tick, slowed ? next_slot(id, kHeartbeatInterval) : 0);
+}
+
+// A heartbeat that would overfill a queue is not worth cutting its subscriber off: the next delta decides
+// that.
+void WatchHub::send_due_heartbeats() {
+  const std::uint64_t now = current_tick();
+  net::SharedBytes complete, partial;
+  for (const auto& [id, subscriber] : subscribers_) {
+    if (subscriber->heartbeat_tick > now) continue;
+    schedule_heartbeat(*subscriber);
+    const bool is_partial = subscriber->feed == Feed::Topics;
+    if (is_partial && !router_->has(id)) continue;
+    net::SharedBytes& bytes = is_partial ? partial : complete;
+    if (bytes == nullptr) bytes = heartbeat(is_partial ? Feed::Topics : Feed::Complete, source_.applied_index());
+    (void)subscriber->push(bytes);
+  }
+}
+
+// Call it after the delta of these changes has been queued.
+void WatchHub::notify_members(const model::ChangeSet& changes) {
+  TopicRouter::Deliveries due;
+  std::set<StreamId> notified;
+  for (const model::RowChange& row : changes.rows) {
+    if (row.table_id != model::kTableMembers) continue;
+    for (auto [each, end] = by_node_.equal_range(row.key); each != end; ++each) {
+      const Subscriber& subscriber = *subscribers_.at(each->second);
+      if (!subscriber.reads_notices || (subscriber.feed == Feed::Topics && !router_->has(subscriber.id))) continue;
+      if (!notified.insert(subscriber.id).second) continue;
+      model::WatchMessage message = heartbeat_message(subscriber.feed, changes.index);
+      message.member_changed = true;
+      due.emplace_back(subscriber.id, shared(message));
+    }
+  }
+  deliver(due);
 }
 
 void WatchHub::delegate(std::function<void(std::uint64_t index)> announce) {
@@ -275,19 +363,10 @@ void WatchHub::delegate(std::function<void(std::uint64_t index)> announce) {
 
 void WatchHub::announce(std::uint64_t index) {
   if (delegate_) delegate_(index);
-  if (announced_ < index) send_heartbeats(false);
-}
-
-// A heartbeat that would overfill a queue is not worth cutting its subscriber off: the next delta decides
-// that.
-void WatchHub::send_heartbeats(bool to_partial) {
+  if (announced_ >= index) return;
   announced_ = std::max(announced_, source_.applied_index());
-  net::SharedBytes bytes = heartbeat(Feed::Complete, source_.applied_index());
+  const net::SharedBytes bytes = heartbeat(Feed::Complete, source_.applied_index());
   for (const StreamId id : complete_) (void)subscribers_.at(id)->push(bytes);
-  if (!to_partial || !router_) return;
-  bytes = heartbeat(Feed::Topics, source_.applied_index());
-  for (auto& [id, subscriber] : subscribers_)
-    if (router_->has(id)) (void)subscriber->push(bytes);
 }
 
 void WatchHub::release_waiting(std::uint64_t index) {
@@ -336,6 +415,10 @@ void WatchHub::subscribe(const model::WatchRequest& request, std::unique_ptr<net
   auto owned = std::make_unique<Subscriber>(*this, request, feed, std::move(stream));
   Subscriber& subscriber = *owned;
   subscribers_.emplace(subscriber.id, std::move(owned));
+  by_node_.emplace(subscriber.node_id, subscriber.id);
+  refresh_notice();
+  schedule_heartbeat(subscriber);
+  arm_timer();
   streams_.add(1);
   if (feed == Feed::Topics) return (void)send_topics(subscriber, request);
   complete_.insert(subscriber.id);
@@ -419,6 +502,9 @@ void WatchHub::closed(Subscriber& subscriber) {
 
 void WatchHub::remove(Subscriber& subscriber) {
   subscriber.stop_observing();
+  auto named = by_node_.lower_bound(subscriber.node_id);
+  while (named->second != subscriber.id) ++named;
+  by_node_.erase(named);
   complete_.erase(subscriber.id);
   waiting_.erase(subscriber.id);
   deferred_.erase(subscriber.id);

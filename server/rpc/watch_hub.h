@@ -114,7 +114,10 @@ class WatchHub {
   [[nodiscard]] static std::size_t memory_of(const Delta& delta);
   [[nodiscard]] net::SharedBytes heartbeat(Feed feed, std::uint64_t index) const;
   void on_timer();
-  void send_heartbeats(bool to_partial);
+  [[nodiscard]] std::uint64_t current_tick() const;
+  [[nodiscard]] Duration heartbeat_interval() const;
+  [[nodiscard]] std::uint64_t next_slot(StreamId id, Duration period) const;
+  void schedule_heartbeat(Subscriber& subscriber) const;
   void send_due_heartbeats();
   void arm_timer();
   [[nodiscard]] model::WatchMessage heartbeat_message(Feed feed, std::uint64_t index) const;

@@ -220,7 +220,7 @@ void handlers::connect_ca_configuration_put(std::unique_ptr<Call> call) {
     adopt_and_store_ca(std::move(done), adoption, update);
   };
   ask_servers<model::Rollout>(std::move(call), model::kRolloutPath,
-                              encode(model::RolloutReport{.level = model::kCaConfigLevel}), kReadTime, proceed);
+                              encode(model::RolloutReport{.level = model::kCaConfigLevel, .outdated_only = true}), kReadTime, proceed);
 }
 
 }  // namespace mesh::agent

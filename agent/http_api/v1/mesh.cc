@@ -234,7 +234,9 @@ void handlers::mesh_rollout(std::unique_ptr<Call> call) {
   if (!writes_some_policy(call->rights()) && !call->permits(to_read(model::AclResource::Operator))) return;
   const auto level = call->target().number("min-level");
   if (!level.ok()) return call->fail(level.error());
-  const model::RolloutReport request{.level = static_cast<std::uint32_t>(std::min<std::uint64_t>(level->value_or(0), UINT32_MAX))};
+  const auto index = call->target().number("min-index");
+  if (!index.ok()) return call->fail(index.error());
+  const model::RolloutReport request{.index = index->value_or(0), .level = static_cast<std::uint32_t>(std::min<std::uint64_t>(level->value_or(0), UINT32_MAX))};
   ask_servers<model::Rollout>(std::move(call), model::kRolloutPath, encode(request), kReadTime, [](std::unique_ptr<Call> done, model::Rollout rollout) {
     if (!done->rights().allows({model::AclResource::Service, model::AclAccess::Read, {}, model::Need::Of::All})) rollout.entries.clear();
     if (!done->rights().allows(to_read(model::AclResource::Operator))) {

@@ -103,4 +103,28 @@ TEST_CASE("tables of a later server are left aside") {
   EXPECT_EQ(rig.replica.catalog().index(), 21);
 }
 
+TEST_CASE("a move survives one rejection by a server that lags, and the notice ends with the stream") {
+  Rig rig;
+  const model::Catalog catalog = catalog_of(3, 20);
+  model::WatchMessage heartbeat{.index = 20, .hashes = catalog.table_hashes(), .notice = model::ServerNotice{.leader = "a"}};
+  rig.replica.restore(catalog, rig.loop.now());
+  rig.replica.start();
+  EXPECT(rig.request().reads_notices);
+  FakeChannel::send(rig.stream(), heartbeat);
+  FakeChannel::send(rig.stream(), heartbeat);
+  EXPECT_EQ(rig.replica.news().member_revision, 1U);
+  heartbeat.member_changed = true;
+  ++rig.channel.connections;
+  FakeChannel::send(rig.stream(), heartbeat);
+  EXPECT_EQ(rig.replica.news().member_revision, 2U);
+
+  rig.stream().observer->on_end(error(Code::Unavailable, "behind"));
+  EXPECT_EQ(rig.channel.streams().size(), 3U);
+  EXPECT(rig.replica.connected());
+  EXPECT(rig.replica.news().notice == heartbeat.notice);
+  rig.stream().observer->on_end(error(Code::Unavailable, "behind"));
+  EXPECT(!rig.replica.connected());
+  EXPECT(!rig.replica.news().notice);
+}
+
 }  // namespace mesh::agent::replica_test

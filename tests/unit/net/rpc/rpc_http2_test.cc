@@ -196,6 +196,21 @@ TEST_CASE("rpc over HTTP/2: a new call finds a silent peer out long before the c
   EXPECT_GE((loop.now() - called).count(), Duration(milliseconds(40)).count());
 }
 
+TEST_CASE("rpc over HTTP/2: a longer ping interval for an idle connection ends with the first call") {
+  Loop loop("client");
+  ScriptedServer server(loop, nullptr);
+  bool closed = false;
+  RpcHttp2ChannelOptions options;
+  options.keepalive_interval = options.keepalive_time_max = milliseconds(20);
+  RpcHttp2Channel channel(connect_to(loop, server.sockets->local()), options, [&](const Status&) { closed = true; });
+  channel.set_ping_intervals({.idle = hours(1), .standing = kHold});
+  Recorder recorder;
+  const auto standing = channel.open(kHold, "", recorder);
+  EXPECT_FALSE(loop.run_until([&] { return closed; }, milliseconds(150)));
+  const auto call = channel.call(kEcho, "x", loop.now() + hours(1), [](const Result<Bytes>&) {});
+  EXPECT(wait_for(loop, [&] { return closed; }));
+}
+
 TEST_CASE("rpc over HTTP/2: who answers pings may take its time with a call") {
   Rig rig;
   RpcHttp2ChannelOptions options;

@@ -68,6 +68,16 @@ TEST_CASE("a host's report needs no evaluation if it repeats that all is well") 
   EXPECT(cluster.report(kNow + seconds(70), seconds(1)));  // it restarted
 }
 
+TEST_CASE("the hosts of a large cluster report less often, and may be silent for longer") {
+  EXPECT(host_report_refresh(500) == model::kHostReportRefresh);
+  const Duration refresh = host_report_refresh(5000);
+  EXPECT(refresh == model::kHostReportRefreshMax);
+  Cluster cluster(model::kCommandLevel);
+  cluster.hosts.add(*cluster.state().member(cluster.id.text()), {.enabled = true}, kNow, refresh);
+  EXPECT(cluster.unreported(kNow + 2 * refresh).empty());
+  EXPECT_EQ(cluster.unreported(kNow + 2 * refresh + seconds(1)), Names{"a"});
+}
+
 TEST_CASE("a live host that is not a member is a problem until it joins or stops") {
   Cluster cluster(model::kCommandLevel);
   const model::NodeId late("00000002-0000-4000-8000-000000000000");

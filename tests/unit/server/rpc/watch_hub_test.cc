@@ -399,4 +399,46 @@ TEST_CASE("a mutated update ends its stream if and only if it is invalid, and af
   EXPECT_EQ(bystander->kinds().back(), WatchKind::Delta);
 }
 
+TEST_CASE("heartbeats carry the notice, and tell an agent when its own member row changes") {
+  HubRig rig;
+  model::ServerNotice notice;
+  rig.hub->set_notice_source([&] { return notice; });
+  const auto seen = rig.open({.reads_notices = true});
+  const auto last = [&] { return seen->at(seen->messages.size() - 1); };
+  EXPECT(last().notice == model::ServerNotice{.heartbeat_interval = WatchHub::kHeartbeatInterval});
+  notice = {.leader = "10.0.0.1:8300", .term = 2};
+  REQUIRE(rig.loop.run_until([&] { return last().notice->term == 2; }, seconds(20)));
+  EXPECT_EQ(last().notice->leader, notice.leader);
+
+  const auto released = rig.subscribe();
+  const std::size_t before = seen->messages.size(), released_before = released->messages.size();
+  rig.hub->on_changes({1, {{model::kTableMembers, "node-2", "row"}}}, rig.applier.catalog());
+  EXPECT_EQ(seen->messages.size(), before);
+  rig.hub->on_changes({2, {{model::kTableMembers, "node-1", "row"}}}, rig.applier.catalog());
+  EXPECT(last().member_changed);
+  EXPECT_EQ(last().index, 2U);
+  EXPECT_EQ(released->messages.size(), released_before);
+}
+
+TEST_CASE("many streams slow the heartbeats of the agents that accept it, but not a request for reports") {
+  HubRig rig;
+  model::ServerNotice notice{.leader = "a"};
+  rig.hub->set_notice_source([&] { return notice; });
+  rig.hub->set_limits({.heartbeats_per_second = 1});
+  for (int n = 0; n < 8; ++n) rig.subscribe();
+  const MonoTime start = rig.loop.now();
+  const auto released = rig.subscribe(), slowed = rig.open({.reads_notices = true});
+  EXPECT(slowed->at(slowed->messages.size() - 1).notice->heartbeat_interval == model::kWatchHeartbeatMax);
+  released->messages.clear();
+  slowed->messages.clear();
+  REQUIRE(rig.loop.run_until([&] { return released->messages.size() == 2; }, seconds(20)));
+  EXPECT_LE(static_cast<std::int64_t>(slowed->messages.size()), 1 + (rig.loop.now() - start) / model::kWatchHeartbeatMax);
+
+  notice.rollout_index = 9;
+  slowed->messages.clear();
+  REQUIRE(rig.loop.run_until([&] { return !slowed->messages.empty(); }, seconds(20)));
+  EXPECT_EQ(slowed->at(0).notice->rollout_index, 9U);
+  EXPECT_LE(released->messages.size(), 4U);
+}
+
 }  // namespace mesh::server::watch_hub_test
