@@ -162,7 +162,7 @@ class Backup(Servers):
         expect("is not a member" in self.late.ctl("doctor", *self.late.place, check=False), "doctor omits it")
         expect("reject this host" in self.late.ctl("problems", check=False), "its own problems omit it")
         wait_until("the servers name it",
-                   lambda: f"reject {self.late.name}" in self.agent.ctl("problems", check=False), 60, 0.5)
+                   lambda: f"reject {self.late.name}" in self.new[0].ctl("problems", check=False), 60, 0.5)
         self.late.kill()
         self.late.ctl("leave", "--force", "--no-start", *self.late.place)
         join(self.late, self.new[1], "agent")
