@@ -154,7 +154,7 @@ void CaService::drill(net::RpcReply reply) {
 // --- revoke
 
 void CaService::revoke(const Request<model::CaRequest>& request, std::string by, net::RpcReply reply) {
-  auto ticket = reads_.reserve(request.caller.node_id);
+  auto ticket = reads_.reserve("revocations");  // a share of its own, which no host's readers can use
   if (!ticket.ok()) return reply.finish(ticket.error());
   auto decide = [this, asked = request.message, deadline = request.deadline, roots_index = parts_.state().catalog().roots_index(),
                  by = std::move(by), reply = std::move(reply)](const model::CaResponse& use) mutable {
