@@ -35,7 +35,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: the Raft thread is close to its limit, which can cause elections"
-          action: "Find the most frequent methods in meshd_rpc_server_calls_total, and reduce those calls or use faster CPUs. More servers do not help."
+          action: "Check the write rate in meshd_raft_applied_index, and `meshctl history` for frequent changes. Reduce them or use faster CPUs. More servers do not help."
       - alert: MeshStateDamaged
         expr: meshd_raft_log_damaged == 1 or meshd_raft_state_damaged == 1 or meshd_raft_tables_damaged == 1 or meshd_raft_states_differ > 0
         for: 5m

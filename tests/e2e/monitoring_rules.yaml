@@ -27,7 +27,7 @@ tests:
           - exp_labels: {severity: warning, job: meshd, instance: a}
             exp_annotations:
               summary: "a: the Raft thread is close to its limit, which can cause elections"
-              action: "Find the most frequent methods in meshd_rpc_server_calls_total, and reduce those calls or use faster CPUs. More servers do not help."
+              action: "Check the write rate in meshd_raft_applied_index, and `meshctl history` for frequent changes. Reduce them or use faster CPUs. More servers do not help."
   - interval: 1m
     input_series:  # the leader changes
       - {series: 'meshd_reaping_paused{job="meshd",instance="a"}', values: "1x9 0x10"}
