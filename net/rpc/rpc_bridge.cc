@@ -22,7 +22,6 @@ class RpcBridge::Exchange {
   Exchange(const Exchange&) = delete;
   Exchange& operator=(const Exchange&) = delete;
 
-  [[nodiscard]] virtual bool has_room() const { return true; }
   virtual void start(RpcChannel& to) = 0;
   virtual void fail(Error why) = 0;
 
@@ -42,7 +41,6 @@ class RpcBridge::Call final : public Exchange {
     reply_.on_cancelled([this] { bridge.remove(*this); });
   }
 
-  [[nodiscard]] bool has_room() const override { return reply_.room(); }
   void start(RpcChannel& to) override {
     call_ = to.call(method, std::move(request.body), request.deadline, [this](Result<Bytes> result) {
       RpcReply reply = std::move(reply_);
@@ -135,6 +133,7 @@ RpcBridge::Queue* RpcBridge::next_queue() {
   for (int round = 0; round < 2; ++round) {
     for (Queue& queue : queues_) {
       if (queue.waiting.empty() || queue.turns == 0) continue;
+      if (&queue == &queues_.back() && low_started_ >= limits_.low_priority_started) continue;
       --queue.turns;
       return &queue;
     }
@@ -148,16 +147,15 @@ void RpcBridge::pump() {
     Queue* const queue = next_queue();
     if (queue == nullptr) return;
     Exchange& next = *queue->waiting.front();
-    const bool is_late =
-        next.priority == RpcPriority::Low && loop_.now() - next.since > limits_.low_priority_wait;
-    if (is_late || !next.has_room()) {
-      next.fail(is_late ? bridge_overloaded()
-                        : error(Code::Overloaded, "the caller is not reading responses"));
+    const bool is_low = next.priority == RpcPriority::Low;
+    if (is_low && loop_.now() - next.since > limits_.low_priority_wait) {
+      next.fail(bridge_overloaded());
       remove(next);
       continue;
     }
     const std::size_t bytes = next.request.body.size();
     queue->bytes -= bytes;
+    low_started_ += is_low ? 1 : 0;
     started_.splice(started_.end(), queue->waiting, next.position);
     next.channel = target_.connect(loop_, std::move(next.request.peer));
     next.start(*next.channel);
@@ -181,7 +179,12 @@ void RpcBridge::charge(std::size_t request_bytes) {
 }
 
 void RpcBridge::remove(Exchange& exchange) {
-  if (exchange.channel != nullptr) return void(started_.erase(exchange.position));
+  if (exchange.channel != nullptr) {
+    if (exchange.priority == RpcPriority::Low && low_started_-- == limits_.low_priority_started)
+      loop_.defer(callbacks_.bind([this] { pump(); }));
+    started_.erase(exchange.position);
+    return;
+  }
   Queue& queue = queues_.at(static_cast<std::size_t>(exchange.priority));
   queue.bytes -= exchange.request.body.size();
   queue.waiting.erase(exchange.position);

@@ -19,6 +19,7 @@ struct RpcBridgeLimits {
   std::size_t queued_calls = 32'768;                 // of each priority
   std::size_t queued_bytes = std::size_t{64} << 20;  // of each priority
   Duration low_priority_wait = seconds(1);
+  std::size_t low_priority_started = 128;  // and unanswered, so that a slow leader gets fewer of them
   std::size_t window =
       64;  // calls that the other loop has not dispatched yet; a large call counts as several
 };
@@ -32,8 +33,7 @@ class RpcBridge {
   RpcBridge& operator=(const RpcBridge&) = delete;
 
   // Adds a handler to `server`, which must not be used after the bridge is destroyed. A call fails with
-  // Overloaded if its queue is full, its caller does not read responses, or it has low priority and has
-  // waited too long.
+  // Overloaded if its queue is full, or if it has low priority and has waited too long.
   void serve(RpcServer& server, RpcMethod method, RpcServer::Shape shape, RpcPriority priority);
 
  private:
@@ -59,6 +59,7 @@ class RpcBridge {
   RpcBridgeLimits limits_;
   std::array<Queue, 3> queues_;  // by priority
   Exchanges started_;
+  std::size_t low_started_ = 0;
   std::size_t undispatched_ = 0;
   std::size_t unconfirmed_ = 0;  // of those, the ones that no confirmation will cover
   CallbackScope callbacks_;

@@ -47,6 +47,7 @@ void StateFeed::publish(Change change) {
         const bool is_news = change(contents) || before.leader != status.raft.leader ||
                              before.term != status.raft.term ||
                              (queue_->wants_all && before.applied != status.raft.applied);
+        backlogged_ = contents.bytes > kFeedBytesMax / 4;
         return is_news && !std::exchange(contents.notified, true);
       },
       Monitor<FeedQueue::Contents>::Wake::Nobody);
@@ -61,7 +62,10 @@ StateFeed::StateFeed(ServiceParts parts, std::shared_ptr<FeedQueue> queue)
       turn_end_(parts_.loop, [this] { publish([](FeedQueue::Contents& /*contents*/) { return false; }); }) {}
 
 void StateFeed::on_changes(const model::ChangeSet& changes) {
-  if (queue_->wants_all || !changes_only_keys(changes)) return push(FeedStep::Kind::Changed, changes);
+  const bool is_awaited = queue_->wants_all;
+  if ((is_awaited && !backlogged_) || !changes_only_keys(changes))
+    return push(FeedStep::Kind::Changed, changes);
+  missed_keys_ = missed_keys_ || is_awaited;
   if (skip_timer_.deadline() == kNever) skip_timer_.start_after(kFeedSkipMax);
 }
 
@@ -74,7 +78,8 @@ void StateFeed::push_skipped() {
 void StateFeed::push(FeedStep::Kind kind, model::ChangeSet changes) {
   skip_timer_.stop();
   const std::size_t bytes = memory_of_step(changes);
-  FeedStep step{kind, std::move(changes), kind == FeedStep::Kind::Lost ? State() : parts_.state(), bytes};
+  FeedStep step{kind, std::move(changes), kind == FeedStep::Kind::Lost ? State() : parts_.state(), bytes,
+                std::exchange(missed_keys_, false)};
   std::deque<FeedStep> obsolete;  // freed outside the lock
   publish([&](FeedQueue::Contents& contents) {
     if (step.kind == FeedStep::Kind::Changed && contents.bytes > kFeedBytesMax) {

@@ -24,6 +24,7 @@ struct FeedStep {
   model::ChangeSet changes{};
   State state{};  // afterwards
   std::size_t bytes = 0;
+  bool missed_keys = false;  // changes of keys were skipped although a read waited for them
 };
 
 // The raft loop's status at the end of a turn.
@@ -76,6 +77,8 @@ class StateFeed final : public Service {
   ServiceParts parts_;
   RaftSource source_;
   std::shared_ptr<FeedQueue> queue_;
+  bool backlogged_ = false;  // then changes of keys are skipped, so that they cannot fill the queue
+  bool missed_keys_ = false;
   net::Timer skip_timer_;  // runs while the last queued state is outdated
   net::TurnHook turn_end_;
 };

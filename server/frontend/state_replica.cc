@@ -63,6 +63,7 @@ FeedStep StateReplica::take_merged(std::deque<FeedStep>& steps) const {
   while (!steps.empty() && merged.bytes + steps.front().bytes <= kMergedStepBytesMax) {
     FeedStep& step = steps.front();
     merged.bytes += step.bytes;
+    merged.missed_keys = merged.missed_keys || step.missed_keys;
     merged.changes.index = step.changes.index;
     merged.state = std::move(step.state);
     for (model::RowChange& row : step.changes.rows)
@@ -83,32 +84,46 @@ void StateReplica::apply(FeedStep step) {
   }
   status_.raft.applied = observed_index_ = std::max(observed_index_, step.changes.index);
   observer_->on_changes(step.changes);
+  if (step.missed_keys) observer_->recheck_keys();
 }
 
-// The callbacks stay on this loop, because they own replies.
+// The reads of one turn share a request to the raft loop. Their callbacks stay here, because they own
+// replies.
 void StateReplica::read(model::ReadMode mode, MonoTime deadline, RaftHost::OnIndex on_index) {
-  if (reads_.size() >= LeaderCalls::kCallsMax)
+  if (pending_reads_ >= LeaderCalls::kCallsMax)
     return on_index(
         error(Code::Overloaded, "too many pending reads (limit {}); retry later", LeaderCalls::kCallsMax));
+  ++pending_reads_;
   queue_->wants_all = true;
-  const std::uint64_t id = ++last_read_;
-  reads_.emplace(id, std::move(on_index));
-  auto on_result = [this, id, rpc_loop = loop_.ref()](Result<raft::Index> index) {
-    (void)rpc_loop.post(
-        [this, id, result = std::move(index)]() mutable { finish_read(id, std::move(result)); });
-  };
-  (void)raft_loop_.post([feed = feed_, mode, deadline, on_result = std::move(on_result)]() mutable {
-    feed->read(mode, deadline, std::move(on_result));
-  });
+  if (gathering_.empty()) loop_.defer([this] { send_reads(); });
+  ReadBatch& batch = gathering_[mode];
+  batch.deadline = std::max(batch.deadline, deadline);
+  batch.callbacks.push_back(std::move(on_index));
 }
 
-void StateReplica::finish_read(std::uint64_t id, Result<raft::Index> index) {
+void StateReplica::send_reads() {
+  for (auto& [read_mode, batch] : std::exchange(gathering_, {})) {
+    const std::uint64_t id = ++last_batch_;
+    auto on_result = [this, id, rpc_loop = loop_.ref()](Result<raft::Index> index) {
+      (void)rpc_loop.post([this, id, result = std::move(index)] { finish_reads(id, result); });
+    };
+    (void)raft_loop_.post(
+        [feed = feed_, mode = read_mode, deadline = batch.deadline, done = std::move(on_result)]() mutable {
+          feed->read(mode, deadline, std::move(done));
+        });
+    sent_.emplace(id, std::move(batch));
+  }
+}
+
+void StateReplica::finish_reads(std::uint64_t id, const Result<raft::Index>& index) {
   catch_up();
-  reads_.extract(id).mapped()(std::move(index));
+  const auto batch = sent_.extract(id);
+  pending_reads_ -= batch.mapped().callbacks.size();
+  for (RaftHost::OnIndex& on_index : batch.mapped().callbacks) on_index(index);
 }
 
 void StateReplica::on_turn_end() {
-  const bool waits = !reads_.empty() || observer_->has_waiters();
+  const bool waits = pending_reads_ != 0 || observer_->has_waiters();
   // The awaited index may have been applied before the raft loop saw the flag.
   if (!queue_->wants_all.exchange(waits) && waits) loop_.post([this] { catch_up(); });
 }

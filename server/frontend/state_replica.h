@@ -28,9 +28,15 @@ class StateReplica final : public StateSource {
   void read(model::ReadMode mode, MonoTime deadline, RaftHost::OnIndex on_index) override;
 
  private:
+  struct ReadBatch {
+    MonoTime deadline{};  // the latest
+    std::vector<RaftHost::OnIndex> callbacks{};
+  };
+
   [[nodiscard]] FeedStep take_merged(std::deque<FeedStep>& steps) const;
   void apply(FeedStep step);
-  void finish_read(std::uint64_t id, Result<raft::Index> index);
+  void send_reads();
+  void finish_reads(std::uint64_t id, const Result<raft::Index>& index);
   void on_turn_end();
 
   net::Loop& loop_;
@@ -43,8 +49,10 @@ class StateReplica final : public StateSource {
   std::uint64_t observed_index_ = 0;
   std::pair<std::uint64_t, raft::ServerId> observed_role_{};  // the term and its leader
   bool applying_ = false;
-  std::map<std::uint64_t, RaftHost::OnIndex> reads_;
-  std::uint64_t last_read_ = 0;
+  std::map<model::ReadMode, ReadBatch> gathering_;
+  std::map<std::uint64_t, ReadBatch> sent_;
+  std::uint64_t last_batch_ = 0;
+  std::size_t pending_reads_ = 0;
   net::TurnHook turn_end_;
 };
 

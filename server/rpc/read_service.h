@@ -23,6 +23,8 @@ class ReadService final : public Service {
   void on_loaded() override;
   void on_state_lost() override;
   [[nodiscard]] WatchHub& watches() { return watches_; }
+  // Any key may have changed without a call of on_changes().
+  void recheck_keys() { kv_reads_.on_loaded(); }
   // Whether a request waits for a change of keys, or for an index.
   [[nodiscard]] bool has_waiters() const { return kv_reads_.waiting() != 0 || watches_.has_waiters(); }
 

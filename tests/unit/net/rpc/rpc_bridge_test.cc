@@ -119,6 +119,22 @@ TEST_CASE("rpc bridge: only calls of low priority are shed for their age") {
   EXPECT_EQ(rig.dispatched, std::vector(10, kNormal.path));
 }
 
+TEST_CASE("rpc bridge: unanswered calls of low priority hold back only their own kind") {
+  Bridged rig({.low_priority_wait = kTestPatience, .low_priority_started = 3});
+  std::deque<RpcReply> held;
+  constexpr RpcMethod kSlow{"/test.Service/Slow"};
+  rig.handlers.handle(kSlow,
+                      [&held](RpcRequest /*request*/, RpcReply reply) { held.push_back(std::move(reply)); });
+  rig.bridge.serve(rig.front, kSlow, RpcServer::Shape::Unary, RpcPriority::Low);
+  rig.call(kSlow, 5);
+  rig.call(kNormal, 1);
+  REQUIRE(rig.run_both([&] { return rig.answers.back().done(); }));
+  EXPECT_EQ(held.size(), 3U);
+  held[0].finish(Bytes());
+  held[1].finish(Bytes());
+  EXPECT(rig.run_both([&] { return held.size() == 5; }));
+}
+
 TEST_CASE("rpc bridge: a full queue rejects calls of its own priority only") {
   Bridged rig({.queued_calls = 5, .queued_bytes = 100, .window = 2});
   rig.call(kNormal, 10);

@@ -107,6 +107,32 @@ TEST_CASE("frontend: Raft commits while the rpc loop is stalled, and the backlog
   EXPECT_EQ(client.catalog.table_hashes(), rig.server->state().catalog().table_hashes());
 }
 
+TEST_CASE("frontend: a flood of keys ends no watch, and a blocking read still sees its key") {
+  const TempDir dir = TempDir::make().value();
+  FrontendRig rig(new_cluster(dir));
+  WatchClient client(*rig.channel, {});
+  rig.write(kv_command(model::KvOp::Set, "k", "old"));
+  model::KvReadRequest request;
+  request.key = "k";
+  request.min_index = rig.kv("k")->index;
+  request.wait = 2 * kPatience;
+  std::optional<Result<Bytes>> reply;
+  const auto call = rig.channel->call({model::kKvReadPath}, encode(request), rig.loop.now() + 4 * kPatience,
+                                      [&reply](Result<Bytes> result) { reply = std::move(result); });
+  REQUIRE(rig.kv("k").ok());  // the blocking read has arrived
+  rig.pause();
+  const Bytes value(std::size_t{500} << 10, 'v');
+  for (std::size_t bytes = 0; bytes <= kFeedBytesMax; bytes += value.size())
+    rig.write(kv_command(model::KvOp::Set, "large", value));
+  rig.write(kv_command(model::KvOp::Set, "k", "new"));
+  const std::uint64_t index = rig.write(registration("host-a", "web"));
+  rig.resume();
+  REQUIRE(rig.wait([&] { return reply.has_value() && (client.end || client.catalog.index() >= index); }));
+  EXPECT_FALSE(client.end.has_value());
+  REQUIRE(reply->ok());
+  EXPECT_EQ(decode<model::KvReadResponse>(**reply)->entries.at(0).value, "new");
+}
+
 TEST_CASE("frontend: a host that has not joined gets no read, watch or write") {
   const TempDir dir = TempDir::make().value();
   FrontendRig rig(new_cluster(dir));
