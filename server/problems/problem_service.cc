@@ -191,7 +191,10 @@ Result<model::HostReportReceipt> ProblemService::report(Request<model::HostRepor
   const model::Member* member =
       parts_.state().member(request.peer.id.empty() ? parts_.node_id : request.peer.id);
   if (member == nullptr) return error(Code::NotFound, "the reporting host is not a member");
-  const Duration refresh = host_report_refresh(parts_.state().members().size());
+  // Removed hosts stay in the table of members for a month.
+  const State& state = parts_.state();
+  const Duration refresh =
+      host_report_refresh(std::min(state.members().size(), state.catalog().node_count()));
   if (hosts_.add(*member, std::move(request.message), parts_.clock.now(), refresh)) changed_ = true;
   return model::HostReportReceipt{refresh};
 }

@@ -12,6 +12,7 @@ namespace {
 
 constexpr Duration kRolloutPauseMin = milliseconds(20);
 constexpr Duration kRolloutPauseMax = seconds(3);
+constexpr Duration kRolloutDeadlineMargin = milliseconds(500);
 constexpr Duration kRequestPausePerMember = microseconds(400);
 constexpr Duration kComparePausePerMember = microseconds(50);
 
@@ -74,7 +75,9 @@ void RolloutService::read(const Request<model::RolloutReport>& request, net::Rpc
   const Comparison found = compare(query);
   const bool requests = found.needs_request && !query.outdated_only;
   if (requests) request_reports(query.index);
-  if (!requests || parts_.loop.now() >= wait_until_ || held_.size() >= kHeldRolloutReadsMax) return reply.finish(encode(found.rollout));
+  // The doctor of 0.3.0 and 0.4.0 has a short deadline, and would omit its findings after a timeout.
+  const bool can_wait = parts_.loop.now() < wait_until_ && wait_until_ + kRolloutDeadlineMargin < request.deadline;
+  if (!requests || !can_wait || held_.size() >= kHeldRolloutReadsMax) return reply.finish(encode(found.rollout));
   if (held_.empty()) release_timer_.start_after(pause(kComparePausePerMember));
   held_.push_back({query, wait_until_, std::move(reply)});
 }

@@ -86,6 +86,19 @@ TEST_CASE("rollout: a read in a large cluster requests reports, and waits for th
   EXPECT_EQ(fleet.requested(), index);
 }
 
+TEST_CASE("rollout: a read whose deadline is too short to wait gets what is known") {
+  Fleet fleet(model::kEagerRolloutMembersMax + 1);
+  fleet.report(fleet.current());
+  const std::uint64_t index = fleet.add_token('a');
+  std::optional<Result<Bytes>> reply;
+  const auto call =
+      fleet.rig.channel->call({model::kRolloutPath}, {}, fleet.rig.loop.now() + kRolloutReportWait,
+                              [&](Result<Bytes> result) { reply = std::move(result); });
+  REQUIRE(fleet.rig.wait([&] { return reply.has_value(); }));
+  EXPECT(reply->ok());
+  EXPECT_EQ(fleet.requested(), index);
+}
+
 TEST_CASE("notices name the leader, and only a server can make them request reports") {
   Fleet fleet(1);
   const model::ServerNotice notice = fleet.rig.server->notice_source()();
