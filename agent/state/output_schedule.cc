@@ -46,7 +46,8 @@ std::optional<std::string> OutputSchedule::take_due(MonoTime now) {
 
 Duration OutputSchedule::draw_interval(const model::Catalog& catalog) {
   const Duration interval = kOutputIntervalPerNode * static_cast<Duration::rep>(catalog.node_count());
-  return interval > kSyncOutputInterval ? spread(rng_, interval) : kSyncOutputInterval;
+  if (interval <= kSyncOutputInterval) return kSyncOutputInterval;
+  return std::max(spread(rng_, interval), kSyncOutputInterval);
 }
 
 }  // namespace mesh::agent

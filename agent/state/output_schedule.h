@@ -3,7 +3,8 @@
 // Every write goes to each host that holds the service, so a fixed interval would cost the square of the
 // cluster's size. Both waits therefore grow: that between a host's rounds with the number of nodes, and that
 // of one check with an estimate of the hosts that receive it. The cluster's rate of such writes is
-// then constant. A wait that has grown is random, between a half and one and a half of its nominal length.
+// then constant. A wait that has grown is random, between a half and one and a half of its nominal length,
+// but that between rounds is never below kSyncOutputInterval.
 #pragma once
 
 #include <map>

@@ -57,9 +57,11 @@ Difference difference_of(const LocalCheck* check, const model::Catalog& catalog)
   return check == nullptr ? Difference::Definition : difference_of(check->row, catalog.check(check->row.node_id, check->row.check_id));
 }
 
+// Rows before `from` are compared, but left for the next sweep.
 class Differ {
  public:
-  Differ(const LocalState& local, const model::Catalog& catalog, std::uint64_t synced) : local_(local), catalog_(catalog), synced_(synced) {}
+  Differ(const LocalState& local, const model::Catalog& catalog, std::uint64_t synced, SyncCursor from = {})
+      : local_(local), catalog_(catalog), synced_(synced), from_(std::move(from)) {}
 
   // Withdrawals are answered first, and alone: what is still local after that was registered anew.
   SyncPlan run() {
@@ -78,7 +80,8 @@ class Differ {
 
   // REQUIRES that the checks exist, and that nothing else differs.
   SyncPlan run(const std::set<std::string, model::NameLess>& check_ids) {
-    for (auto id = check_ids.begin(); id != check_ids.end() && !runs_over(); ++id) add_check(local_.checks().find(*id)->row);
+    for (auto id = check_ids.begin(); id != check_ids.end() && plan_.complete; ++id)
+      if (takes(Part::Checks, *id)) add_check(local_.checks().find(*id)->row);
     return std::move(plan_);
   }
 
@@ -97,6 +100,8 @@ class Differ {
   }
 
  private:
+  using Part = SyncCursor::Part;
+
   model::RegisterCommand& registration() {
     if (!plan_.registration) {
       plan_.registration.emplace();
@@ -111,10 +116,14 @@ class Differ {
     return objects >= kSyncObjectsMax || bytes_ >= kSyncBytesMax;
   }
 
-  // Call this before a row is compared or added. True: it is left for the next round.
-  [[nodiscard]] bool runs_over() {
-    plan_.complete = plan_.complete && !full();
-    return !plan_.complete;
+  // Whether a row that differs belongs in this round. REQUIRES calls in the order of the sweep.
+  [[nodiscard]] bool takes(Part part, const std::string& id) {
+    if (part < from_.part || (part == from_.part && model::NameLess()(id, from_.id))) return false;
+    if (plan_.complete && full()) {
+      plan_.complete = false;
+      plan_.rest = {.part = part, .id = id};
+    }
+    return plan_.complete;
   }
 
   void compare_node() {
@@ -139,7 +148,7 @@ class Differ {
 
   void compare_services(const std::set<std::string_view>& displaced) {
     for (const auto& [id, service] : local_.services()) {
-      if (runs_over()) return;
+      if (!plan_.complete) return;
       if (service.draining) continue;
       const model::ServiceInstance* present = catalog_.instance(local_.node().id, id);
       model::ServiceInstance wanted = wanted_instance(service.instance, service.revision > synced_ ? nullptr : present);
@@ -157,10 +166,9 @@ class Differ {
       if (std::string ip = local_.host_address(wanted.address, present); !ip.empty() && !service.claims.remote_only)
         wanted.tagged_addresses[std::string(model::kHostAddressTag)] = {.address = std::move(ip), .port = wanted.port};
       tag_secondary_addresses(service, present, wanted);
-      compare_instance(service.source, std::move(wanted), present);
+      compare_instance(service, std::move(wanted), present);
       if (!service.lists_sidecar()) continue;
-      if (runs_over()) return;
-      compare_instance(service.source, service.sidecar_row(), catalog_.instance(local_.node().id, service.sidecar->id));
+      compare_instance(service, service.sidecar_row(), catalog_.instance(local_.node().id, service.sidecar->id));
     }
   }
 
@@ -182,13 +190,17 @@ class Differ {
     }
   }
 
-  void compare_instance(Source source, model::ServiceInstance wanted, const model::ServiceInstance* present) {
-    if (source == Source::Api) model::disclaim_external_address(local_.node(), wanted);
+  void compare_instance(const LocalService& service, model::ServiceInstance wanted, const model::ServiceInstance* present) {
+    if (service.source == Source::Api) model::disclaim_external_address(local_.node(), wanted);
     if (present != nullptr && same_instance(wanted, *present)) return;
+    plan_.results_only = false;
+    if (!takes(Part::Services, service.instance.id)) {
+      if (present == nullptr || present->name != wanted.name) unlisted_.insert(wanted.id);
+      return;
+    }
     bytes_ += encode(wanted).size();
     registration().services.push_back(wanted);
     plan_.adds_instance = plan_.adds_instance || present == nullptr;
-    plan_.results_only = false;
   }
 
   void compare_checks() {
@@ -196,13 +208,18 @@ class Differ {
       const Difference difference = difference_of(&check, catalog_);
       if (difference == Difference::Output) plan_.stale_outputs.push_back(id);
       if (difference == Difference::Definition) plan_.results_only = false;
-      if (difference >= Difference::Result && !runs_over()) add_check(check.row);
+      if (difference == Difference::Result) plan_.new_results.push_back(id);
+      if (difference >= Difference::Result) offer_check(Part::Checks, check.row);
     }
     for (const auto& [id, check] : conflicts_) {
       if (difference_of(check, catalog_.check(local_.node().id, id)) == Difference::None) continue;
       plan_.results_only = false;
-      if (!runs_over()) add_check(check);
+      offer_check(Part::Conflicts, check);
     }
+  }
+
+  void offer_check(Part part, const model::Check& wanted) {
+    if (!unlisted_.contains(wanted.service_id) && takes(part, wanted.check_id)) add_check(wanted);
   }
 
   void add_check(const model::Check& wanted) {
@@ -241,6 +258,8 @@ class Differ {
   const LocalState& local_;
   const model::Catalog& catalog_;
   const std::uint64_t synced_;
+  const SyncCursor from_;
+  std::set<std::string, model::NameLess> unlisted_;  // new or renamed instances that this round omits; their checks must wait
   std::map<std::string, model::Check, model::NameLess> conflicts_;  // by check ID
   SyncPlan plan_;
   std::size_t bytes_ = 0;  // of the rows in the registration
@@ -350,12 +369,20 @@ bool Sync::note_replica(MonoTime now, const model::Catalog& before) {
 
 SyncPlan Sync::make_plan(MonoTime now) {
   std::erase_if(pending_, [this](const std::string& id) { return difference_of(local_.checks().find(id), *catalog_) < Difference::Result; });
-  if (!compares_all_) return Differ(local_, *catalog_, synced_revision_).run(pending_);
-  SyncPlan plan = diff(local_, *catalog_, synced_revision_);
+  SyncPlan plan = plan_from_cursor(now);
+  if (!plan.empty() || cursor_.part == SyncCursor::Part::Start) return plan;
+  cursor_ = {};  // the rest of the sweep no longer differs
+  written_revision_ = sweep_revision_;
+  return plan_from_cursor(now);
+}
+
+SyncPlan Sync::plan_from_cursor(MonoTime now) {
+  Differ differ(local_, *catalog_, synced_revision_, cursor_);
+  if (!compares_all_) return differ.run(pending_);
+  SyncPlan plan = differ.run();
   for (const std::string& id : plan.stale_outputs) outputs_.add(now, local_.checks().find(id)->row, *catalog_);
-  compares_all_ = !plan.results_only || !plan.complete;
-  if (!compares_all_ && plan.registration)
-    for (const model::Check& check : plan.registration->checks) pending_.insert(check.check_id);
+  compares_all_ = !plan.results_only;
+  pending_.insert(plan.new_results.begin(), plan.new_results.end());
   return plan;
 }
 
@@ -368,7 +395,9 @@ std::vector<model::Command> Sync::compare(MonoTime now) {
     backoff_.reset();
     last_error_.reset();
   }
-  deadline_ = plan.empty() ? outputs_at_ : budget_.admit(now, plan, catalog_->node_count());
+  if (plan.empty()) deadline_ = outputs_at_;
+  else if (state_ == State::Backoff) deadline_ = now;  // the first attempt has paid
+  else deadline_ = budget_.admit(now, plan, pending_, catalog_->node_count());
   if (!plan.empty() && now < deadline_) {
     if (state_ != State::Delayed) delays_ = {delays_.total + 1, first_id_in(plan)};
     state_ = State::Delayed;
@@ -385,7 +414,9 @@ std::vector<model::Command> Sync::start_round(MonoTime now, SyncPlan plan) {
   state_ = State::Writing;
   deadline_ = kNever;
   outputs_at_ = now + outputs_.draw_interval(*catalog_);
-  written_revision_ = plan.complete ? local_.revision() : 0;
+  if (cursor_.part == SyncCursor::Part::Start) sweep_revision_ = local_.revision();
+  written_revision_ = plan.complete ? sweep_revision_ : 0;
+  cursor_ = plan.rest;
   auto commands = commands_of(std::move(plan));
   outstanding_ = commands.size();
   return commands;
@@ -395,6 +426,7 @@ void Sync::back_off(MonoTime now, Error why) {
   last_error_ = std::move(why);
   state_ = State::Backoff;
   compares_all_ = true;  // finds the outputs that the round carried
+  cursor_ = {};
   failed_index_ = catalog_->index();
   deadline_ = now + backoff_.next_jittered(rng_);
 }

@@ -4,6 +4,7 @@
 //   the next round only when the replica shows the last one, back-off with jitter while no server answers, cut short
 //   when the catalog goes on, output of checks coalesced. Since it compares whole states, it also repairs what others wrote to this node's rows.
 //   After a check's result it compares only that check. sync_budget.h limits the rate of rounds, and output_schedule.h that of outputs.
+//   Rows that do not fit one round are written in a sweep: each round resumes where the last one stopped, so no row can starve another.
 //
 // Thread: one (the agent loop). Values in, values out.
 //
@@ -35,14 +36,23 @@ inline constexpr Duration kSyncBackoffMin = milliseconds(100);
 inline constexpr Duration kSyncBackoffMax = seconds(15);
 inline constexpr Duration kSyncSettleMax = seconds(5);        // then the replica's silence counts as a failure
 
+// A position in the order of a sweep. The default is the start.
+struct SyncCursor {
+  enum class Part : std::uint8_t { Start, Services, Checks, Conflicts };
+  Part part = Part::Start;
+  std::string id{};
+};
+
 // What the catalog lacks. Empty: it agrees, apart from stale_outputs.
 struct SyncPlan {
   std::optional<model::RegisterCommand> registration;
   std::vector<model::DeregisterCommand> removals;
   std::vector<std::string> stale_outputs;  // IDs of the checks that differ only in an output that can wait
+  std::vector<std::string> new_results;    // IDs of the checks that differ in a result that cannot, even if they did not fit
   bool results_only = true;                // nothing differs but the status and output of checks
   bool adds_instance = false;
-  bool complete = true;  // the registration has every row that differs
+  bool complete = true;  // the registration ends the sweep
+  SyncCursor rest;       // otherwise, the first row that did not fit
 
   [[nodiscard]] bool empty() const { return !registration && removals.empty(); }
 };
@@ -91,6 +101,7 @@ class Sync {
   bool note_check(MonoTime now, const std::string& check_id);
   bool note_replica(MonoTime now, const model::Catalog& before);
   [[nodiscard]] SyncPlan make_plan(MonoTime now);
+  [[nodiscard]] SyncPlan plan_from_cursor(MonoTime now);
   [[nodiscard]] std::vector<model::Command> compare(MonoTime now);
   [[nodiscard]] std::vector<model::Command> start_round(MonoTime now, SyncPlan plan);
   void back_off(MonoTime now, Error why);
@@ -106,7 +117,9 @@ class Sync {
   OutputSchedule outputs_{rng_.fork()};
   SyncBudget budget_;
   Delays delays_;
-  std::uint64_t written_revision_ = 0;  // the local revision, if the last round was complete and has not failed
+  SyncCursor cursor_;                   // where the next round starts
+  std::uint64_t sweep_revision_ = 0;    // the local revision at the first round of the sweep
+  std::uint64_t written_revision_ = 0;  // sweep_revision_, if the last round ended the sweep and has not failed
   std::size_t outstanding_ = 0;
   std::uint64_t written_index_ = 0;
   std::uint64_t failed_index_ = 0;  // of the catalog when the last round failed
