@@ -1,5 +1,6 @@
 #include "base/schema/message.h"
 
+#include <algorithm>
 #include <bit>
 
 #include "base/ascii.h"
@@ -92,6 +93,8 @@ class Decoder {
   }
 
  private:
+  using Counts = ListOf<std::uint64_t>;
+
   Status field(WireReader& wire, const FieldRow& row, WireType type, void* member, int depth) {
     if (row.shape == FieldShape::Map) return map_entry(wire, row, type, member, depth);
     if (row.shape == FieldShape::List && type == WireType::Length && is_number(row.kind)) {
@@ -105,12 +108,20 @@ class Decoder {
   Status packed(WireReader& wire, const FieldRow& row, void* list) {
     const ByteView body = wire.bytes();
     WireReader numbers(body);
+    if (row.container == message_detail::ShapeOf<Counts>::kOps) reserve_counts(*static_cast<Counts*>(list), body);
     while (!numbers.done()) {
       MESH_TRY(element, add(row, list, {}));
       MESH_TRY_STATUS(value(numbers, row, element, 0));
     }
     MESH_TRY_STATUS(wire.status());
     return numbers.status();
+  }
+
+  // Traffic reports consist of such lists, and growing them took most of their decoding time.
+  void reserve_counts(Counts& counts, ByteView varints) const {
+    const auto is_last_byte = [](char byte) { return static_cast<unsigned char>(byte) < 0x80; };
+    const auto count = static_cast<std::size_t>(std::ranges::count_if(varints, is_last_byte));
+    if (counts.empty()) counts.reserve(std::min(count, memory_left_ / sizeof(std::uint64_t)));
   }
 
   // A map's entry is a message of its own with key = 1 and value = 2, each of which may be absent or come twice.
