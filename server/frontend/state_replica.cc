@@ -35,16 +35,7 @@ void StateReplica::catch_up() {
       Monitor<FeedQueue::Contents>::Wake::Nobody);
   // The observer sees the latest ages, but the index of each step.
   status_ = latest;
-  const bool merges = steps.size() > kUnmergedStepsMax;
-  while (!steps.empty()) {
-    if (merges && steps.front().kind == FeedStep::Kind::Changed &&
-        steps.front().bytes <= kMergedStepBytesMax) {
-      apply(take_merged(steps));
-    } else {
-      apply(std::move(steps.front()));
-      steps.pop_front();
-    }
-  }
+  for (; !steps.empty(); steps.pop_front()) apply(std::move(steps.front()));
   status_ = latest;
   if (observed_index_ < latest.raft.applied) {
     model::ChangeSet none;
@@ -55,24 +46,6 @@ void StateReplica::catch_up() {
   const std::pair role(latest.raft.term, latest.raft.leader);
   if (std::exchange(observed_role_, role) != role) observer_->on_role();
   applying_ = false;
-}
-
-// Only the first step of a queue can be of another kind than Changed.
-FeedStep StateReplica::take_merged(std::deque<FeedStep>& steps) const {
-  FeedStep merged;
-  while (!steps.empty() && merged.bytes + steps.front().bytes <= kMergedStepBytesMax) {
-    FeedStep& step = steps.front();
-    merged.bytes += step.bytes;
-    merged.missed_keys = merged.missed_keys || step.missed_keys;
-    merged.changes.index = step.changes.index;
-    merged.state = std::move(step.state);
-    for (model::RowChange& row : step.changes.rows)
-      if (!model::is_catalog_table(row.table_id)) merged.changes.rows.push_back(std::move(row));
-    steps.pop_front();
-  }
-  for (model::RowChange& row : merged.state.catalog().changes_since(state_.catalog()))
-    merged.changes.rows.push_back(std::move(row));
-  return merged;
 }
 
 void StateReplica::apply(FeedStep step) {

@@ -1,5 +1,5 @@
 // The rpc loop's view of the replicated state. It takes the steps of a StateFeed and shows them to one
-// observer. If many are waiting, it merges them, so that watch streams get fewer and larger deltas.
+// observer.
 //
 // Thread: the rpc loop. Destroy it only after both loops have stopped.
 #pragma once
@@ -10,9 +10,6 @@
 #include "server/rpc/read_service.h"
 
 namespace mesh::server {
-
-inline constexpr std::size_t kUnmergedStepsMax = 64;
-inline constexpr std::size_t kMergedStepBytesMax = std::size_t{2} << 20;
 
 class StateReplica final : public StateSource {
  public:
@@ -33,7 +30,6 @@ class StateReplica final : public StateSource {
     std::vector<RaftHost::OnIndex> callbacks{};
   };
 
-  [[nodiscard]] FeedStep take_merged(std::deque<FeedStep>& steps) const;
   void apply(FeedStep step);
   void send_reads();
   void finish_reads(std::uint64_t id, const Result<raft::Index>& index);

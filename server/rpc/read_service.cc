@@ -128,7 +128,6 @@ void ReadService::save(const Request<model::SaveRequest>& request, PendingStream
 }
 
 void ReadService::on_changes(const model::ChangeSet& changes) {
-  // First, because merged changes can include some that follow a removal.
   for (const model::RowChange& row : changes.rows)
     if (row.table_id == model::kTableMembers && is_removed(source_.state(), row.key)) watches_.drop(row.key);
   watches_.on_changes(changes, source_.state().catalog());

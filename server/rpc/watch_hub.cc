@@ -48,7 +48,7 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
   // False from both: too much is waiting.
   [[nodiscard]] bool push(WatchSnapshot::Plan plan) {
     ++snapshots_;
-    queue_.push_back({nullptr, std::make_unique<WatchSnapshot>(std::move(plan), hub_.source_.applied_index())});
+    queue_.push_back({nullptr, std::make_unique<WatchSnapshot>(std::move(plan), hub_.applied_index())});
     pump();
     return snapshots_ <= kQueueSnapshotsMax;
   }
@@ -106,9 +106,9 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
 
   net::SharedBytes next_piece() {
     model::WatchMessage message = queue_.front().snapshot->next(hub_.limits_.snapshot_piece_bytes);
-    if (message.kind == model::WatchKind::Delta) message.leader_contact = hub_.source_.leader_contact();
+    if (message.kind == model::WatchKind::Delta) message.leader_contact = hub_.leader_contact();
     if (message.kind == model::WatchKind::SnapshotEnd) {
-      message.leader_contact = hub_.source_.leader_contact();
+      message.leader_contact = hub_.leader_contact();
       message.notice = hub_.notice_;
       queue_.pop_front();
       --snapshots_;
@@ -187,6 +187,8 @@ void WatchHub::update_mode() {
 
 void WatchHub::on_loaded(const model::Catalog& catalog) {
   end_if([](const Subscriber&) { return true; }, error(Code::Unavailable, "the server's state was replaced: subscribe again"));
+  pacer_.clear();
+  pace_timer_.stop();
   set_catalog(catalog);
   router_.reset();
   update_mode();
@@ -200,6 +202,30 @@ void WatchHub::on_loaded(const model::Catalog& catalog) {
 void WatchHub::on_changes(const model::ChangeSet& changes, const model::Catalog& catalog) {
   // A saved state came back: as large a change as the catalog.
   if (generation_of(catalog_) != 0 && generation_of(catalog) != generation_of(catalog_)) return on_loaded(catalog);
+  if (pacer_.is_full(changes)) send_held_changes();
+  if (!pacer_.hold(changes, catalog, loop_.now())) return send_changes(changes, catalog);
+  if (std::ranges::any_of(changes.rows, model::is_catalog_table, &model::RowChange::table_id)) changed_at_ = changes.index;
+  if (pace_timer_.deadline() == kNever) pace_timer_.start_at(pacer_.due());
+}
+
+void WatchHub::send_held_changes() {
+  pace_timer_.stop();
+  if (!pacer_.held()) return;
+  const DeltaPacer::Held held = pacer_.release(catalog_);
+  send_changes(held.changes, held.catalog);
+  if (announced_ >= held.changes.index) return;
+  announced_ = held.changes.index;  // the changes have cancelled each other, but a reader may wait for their index
+  const net::SharedBytes bytes = heartbeat(Feed::Complete, announced_);
+  for (const StreamId id : complete_) (void)subscribers_.at(id)->push(bytes);
+}
+
+std::uint64_t WatchHub::applied_index() const { return pacer_.held() ? pacer_.held()->first_index - 1 : source_.applied_index(); }
+
+Duration WatchHub::leader_contact() const {
+  return source_.leader_contact() + (pacer_.held() ? loop_.now() - pacer_.held()->since : Duration());
+}
+
+void WatchHub::send_changes(const model::ChangeSet& changes, const model::Catalog& catalog) {
   model::WatchMessage message;
   for (const model::RowChange& row : changes.rows) {
     if (model::is_catalog_table(row.table_id)) message.rows.push_back(row);
@@ -212,13 +238,14 @@ void WatchHub::on_changes(const model::ChangeSet& changes, const model::Catalog&
   message.kind = model::WatchKind::Delta;
   message.index = changes.index;
   message.hashes = catalog.table_hashes();
-  message.leader_contact = source_.leader_contact();
+  message.leader_contact = leader_contact();
   Delta delta{changes.index, message.hashes, shared(message)};
   announced_ = changed_at_ = changes.index;
   TopicRouter::Deliveries deliveries = router_ ? router_->route(message, catalog) : TopicRouter::Deliveries();
   for (const StreamId id : complete_)
     deliveries.emplace_back(id, subscribers_.at(id)->feed == Feed::Complete ? delta.bytes : heartbeat(Feed::Heartbeats, changes.index));
   keep(std::move(delta));
+  pacer_.charge(deliveries.size(), loop_.now());
   deliver(deliveries);
   notify_members(changes);
   release_waiting(changes.index);
@@ -269,7 +296,7 @@ model::WatchMessage WatchHub::heartbeat_message(Feed feed, std::uint64_t index) 
   message.kind = model::WatchKind::Heartbeat;
   message.index = index;
   if (feed != Feed::Heartbeats) message.hashes = feed == Feed::Topics ? router_->table_hashes() : catalog_.table_hashes();
-  message.leader_contact = source_.leader_contact();
+  message.leader_contact = leader_contact();
   message.notice = notice_;
   return message;
 }
@@ -332,7 +359,7 @@ void WatchHub::send_due_heartbeats() {
     const bool is_partial = subscriber->feed == Feed::Topics;
     if (is_partial && !router_->has(id)) continue;
     net::SharedBytes& bytes = is_partial ? partial : complete;
-    if (bytes == nullptr) bytes = heartbeat(is_partial ? Feed::Topics : Feed::Complete, source_.applied_index());
+    if (bytes == nullptr) bytes = heartbeat(is_partial ? Feed::Topics : Feed::Complete, applied_index());
     (void)subscriber->push(bytes);
   }
 }
@@ -363,9 +390,9 @@ void WatchHub::delegate(std::function<void(std::uint64_t index)> announce) {
 
 void WatchHub::announce(std::uint64_t index) {
   if (delegate_) delegate_(index);
-  if (announced_ >= index) return;
-  announced_ = std::max(announced_, source_.applied_index());
-  const net::SharedBytes bytes = heartbeat(Feed::Complete, source_.applied_index());
+  if (announced_ >= index || pacer_.held()) return;
+  announced_ = std::max(announced_, applied_index());
+  const net::SharedBytes bytes = heartbeat(Feed::Complete, applied_index());
   for (const StreamId id : complete_) (void)subscribers_.at(id)->push(bytes);
 }
 
@@ -399,8 +426,8 @@ Status WatchHub::check(const model::WatchRequest& request) const {
     return error(Code::Unsupported, "unsupported watch protocol version {}; this server supports version {}", request.version, model::kWatchVersion);
   }
   if (subscribers_.size() >= kSubscribersMax) return error(Code::Overloaded, "too many watch streams (limit {})", kSubscribersMax);
-  if (request.known_index > source_.applied_index() && !MESH_MUTANT(WatchServerBehind)) {
-    return error(Code::Unavailable, "this server is at index {}, behind the agent at {}", source_.applied_index(), request.known_index);
+  if (request.known_index > applied_index() && !MESH_MUTANT(WatchServerBehind)) {
+    return error(Code::Unavailable, "this server is at index {}, behind the agent at {}", applied_index(), request.known_index);
   }
   std::vector<model::Topic> known;
   for (const model::TopicHash& held : request.known_topics) known.push_back(held.topic);
@@ -409,6 +436,7 @@ Status WatchHub::check(const model::WatchRequest& request) const {
 }
 
 void WatchHub::subscribe(const model::WatchRequest& request, std::unique_ptr<net::RpcServerStream> stream) {
+  if (request.known_index > applied_index()) send_held_changes();
   if (Status valid = check(request); !valid.ok()) return stream->end(std::move(valid));
   const bool partial = router_ && !request.topics.empty() && (prefers_topics_ || !request.known_topics.empty());
   const Feed feed = request.shares_catalog ? Feed::Heartbeats : partial ? Feed::Topics : Feed::Complete;
@@ -430,7 +458,7 @@ void WatchHub::subscribe(const model::WatchRequest& request, std::unique_ptr<net
       if (delta.index > known) (void)subscriber.push(delta.bytes);
     }
   }
-  (void)subscriber.push(heartbeat(feed, source_.applied_index()));
+  (void)subscriber.push(heartbeat(feed, applied_index()));
 }
 
 bool WatchHub::send_topics(Subscriber& subscriber, model::WatchRequest request) {
@@ -457,7 +485,7 @@ void WatchHub::continue_indexing() {
     subscriber.end(error(Code::Overloaded, "too many requests are waiting: subscribe again"));
     remove(subscriber);
   }
-  release_waiting(source_.applied_index());
+  release_waiting(applied_index());
 }
 
 Status WatchHub::update(Subscriber& subscriber, ByteView bytes) {
@@ -474,10 +502,10 @@ Status WatchHub::update(Subscriber& subscriber, ByteView bytes) {
     change.topics = std::move(request.topics);
     room = send_topics(subscriber, std::move(change));
   }
-  if (request.index > (router_->has(subscriber.id) ? source_.applied_index() : 0)) {
+  if (request.index > (router_->has(subscriber.id) ? applied_index() : 0)) {
     waiting_[subscriber.id] = request.index;
   } else if (request.index != 0) {
-    room = room && subscriber.push(heartbeat(Feed::Topics, source_.applied_index()));
+    room = room && subscriber.push(heartbeat(Feed::Topics, applied_index()));
   }
   return room ? Status() : error(Code::Overloaded, "too many requests are waiting: subscribe again");
 }

@@ -25,6 +25,7 @@
 #include "net/loop/loop.h"
 #include "net/rpc/rpc.h"
 #include "net/loop/timer.h"
+#include "server/rpc/delta_pacer.h"
 #include "server/rpc/topic_router.h"
 
 namespace mesh::server {
@@ -81,6 +82,7 @@ class WatchHub {
   // The whole catalog was replaced: every stream ends (Unavailable) and its agent subscribes again.
   void on_loaded(const model::Catalog& catalog);
   // `changes` led to `catalog`. Rows of other tables are left out. A new generation of the cluster is as on_loaded.
+  // A DeltaPacer may delay them.
   void on_changes(const model::ChangeSet& changes, const model::Catalog& catalog);
 
   // Refused by ending the stream: Unsupported (version), Overloaded, Unavailable (this server knows less than
@@ -123,6 +125,11 @@ class WatchHub {
   [[nodiscard]] model::WatchMessage heartbeat_message(Feed feed, std::uint64_t index) const;
   void refresh_notice();
   void notify_members(const model::ChangeSet& changes);
+  void send_changes(const model::ChangeSet& changes, const model::Catalog& catalog);
+  void send_held_changes();
+  // As the source's, but without the changes that are held.
+  [[nodiscard]] std::uint64_t applied_index() const;
+  [[nodiscard]] Duration leader_contact() const;
   void set_catalog(const model::Catalog& catalog);
   void update_mode();
   void deliver(const TopicRouter::Deliveries& deliveries);
@@ -169,6 +176,8 @@ class WatchHub {
   net::Timer timer_;
   net::Timer burst_timer_;
   net::Timer index_timer_;
+  DeltaPacer pacer_;
+  net::Timer pace_timer_{loop_, [this] { send_held_changes(); }};
 };
 
 }  // namespace mesh::server

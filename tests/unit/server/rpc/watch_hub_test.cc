@@ -290,6 +290,54 @@ TEST_CASE("a partial replica resumes with one delta on a server that had no subs
   EXPECT_EQ(resumed.topic_hash(topic), delta.topic_hashes.at(0).hash);
 }
 
+// Checks each message against a replica of the catalog, and counts the deltas.
+static std::size_t replay_deltas(const Seen& seen, model::Catalog& replica) {
+  std::size_t deltas = 0;
+  for (std::size_t i = 0; i < seen.messages.size(); ++i) {
+    const model::WatchMessage message = seen.at(i);
+    if (message.kind == WatchKind::Delta) replica = replica.with_changes({message.index, message.rows}).value();
+    deltas += message.kind == WatchKind::Delta ? 1 : 0;
+    EXPECT(replica.agrees_with(message.hashes));
+    for (const model::TopicHash& topic : message.topic_hashes) EXPECT_EQ(replica.topic_hash(topic.topic), topic.hash);
+  }
+  return deltas;
+}
+
+TEST_CASE("a burst of changes for many streams is merged, and nothing claims a held index") {
+  HubRig rig;
+  rig.applier.run(model::ReplicationPutCommand{model::Replication::Subscriptions});
+  rig.applier.run(registration("host-a", "web"));
+  const auto partial = rig.subscribe_to("web");
+  std::vector<model::RowChange> rows;
+  for (std::size_t i = 0; i < partial->messages.size(); ++i) std::ranges::copy(partial->at(i).rows, std::back_inserter(rows));
+  model::Catalog partial_replica = model::Catalog().with_snapshot(rig.applier.index, rows).value();
+  model::Catalog replica = rig.applier.catalog();
+  std::vector<std::shared_ptr<Seen>> complete;
+  for (int i = 0; i < 4000; ++i) complete.push_back(rig.subscribe(replica.index(), replica.table_hashes()));
+  const Seen& seen = *complete.back();
+  partial->messages.clear();
+
+  std::size_t changes = 0;
+  const auto change = [&] { rig.applier.run(registration(fmt::format("host-{}", ++changes), "web")); };
+  const auto heard = [&] { return seen.at(seen.messages.size() - 1).index; };
+  do change(); while (heard() == rig.applier.index && changes < 100);
+  const std::uint64_t sent = heard();
+  for (int i = 0; i < 5; ++i) change();
+  EXPECT_EQ(heard(), sent);
+  EXPECT_EQ(rig.hub->changed_at(), rig.applier.index);
+  const auto late = rig.subscribe();
+  EXPECT_EQ(late->at(late->messages.size() - 1).index, sent);
+
+  SUBCASE("until their time has come") { REQUIRE(rig.loop.run_until([&] { return heard() == rig.applier.index; }, seconds(60))); }
+  SUBCASE("until an agent has already seen them elsewhere") {
+    EXPECT_FALSE(rig.subscribe(rig.applier.index, rig.applier.catalog().table_hashes())->end.has_value());
+  }
+  EXPECT_EQ(replay_deltas(seen, replica), changes - 5);
+  EXPECT_EQ(replica.table_hashes(), rig.applier.catalog().table_hashes());
+  EXPECT_EQ(replay_deltas(*partial, partial_replica), changes - 5);
+  EXPECT_EQ(partial_replica.instance_count(), changes + 1);
+}
+
 TEST_CASE("a partial replica hears of an unrelated index only when it asks") {
   HubRig rig;
   rig.applier.run(model::ReplicationPutCommand{model::Replication::Subscriptions});
