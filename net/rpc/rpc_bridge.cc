@@ -129,11 +129,16 @@ void RpcBridge::enqueue(std::unique_ptr<Exchange> exchange) {
   pump();
 }
 
+bool RpcBridge::is_late(const Exchange& exchange) const {
+  return exchange.priority == RpcPriority::Low && loop_.now() - exchange.since > limits_.low_priority_wait;
+}
+
 RpcBridge::Queue* RpcBridge::next_queue() {
   for (int round = 0; round < 2; ++round) {
     for (Queue& queue : queues_) {
       if (queue.waiting.empty() || queue.turns == 0) continue;
-      if (&queue == &queues_.back() && low_started_ >= limits_.low_priority_started) continue;
+      const bool is_capped = &queue == &queues_.back() && low_started_ >= limits_.low_priority_started;
+      if (is_capped && !is_late(*queue.waiting.front())) continue;
       --queue.turns;
       return &queue;
     }
@@ -147,15 +152,14 @@ void RpcBridge::pump() {
     Queue* const queue = next_queue();
     if (queue == nullptr) return;
     Exchange& next = *queue->waiting.front();
-    const bool is_low = next.priority == RpcPriority::Low;
-    if (is_low && loop_.now() - next.since > limits_.low_priority_wait) {
+    if (is_late(next)) {
       next.fail(bridge_overloaded());
       remove(next);
       continue;
     }
     const std::size_t bytes = next.request.body.size();
     queue->bytes -= bytes;
-    low_started_ += is_low ? 1 : 0;
+    low_started_ += next.priority == RpcPriority::Low ? 1 : 0;
     started_.splice(started_.end(), queue->waiting, next.position);
     next.channel = target_.connect(loop_, std::move(next.request.peer));
     next.start(*next.channel);

@@ -49,6 +49,7 @@ class RpcBridge {
 
   void enqueue(std::unique_ptr<Exchange> exchange);
   void pump();
+  [[nodiscard]] bool is_late(const Exchange& exchange) const;
   [[nodiscard]] Queue* next_queue();
   void charge(std::size_t request_bytes);
   void remove(Exchange& exchange);

@@ -69,19 +69,19 @@ void StateReplica::read(model::ReadMode mode, MonoTime deadline, RaftHost::OnInd
   ++pending_reads_;
   queue_->wants_all = true;
   if (gathering_.empty()) loop_.defer([this] { send_reads(); });
-  ReadBatch& batch = gathering_[mode];
+  ReadBatch& batch = gathering_[{mode, deadline - loop_.now() < LeaderCalls::kHoldMax}];
   batch.deadline = std::max(batch.deadline, deadline);
   batch.callbacks.push_back(std::move(on_index));
 }
 
 void StateReplica::send_reads() {
-  for (auto& [read_mode, batch] : std::exchange(gathering_, {})) {
+  for (auto& [key, batch] : std::exchange(gathering_, {})) {
     const std::uint64_t id = ++last_batch_;
     auto on_result = [this, id, rpc_loop = loop_.ref()](Result<raft::Index> index) {
       (void)rpc_loop.post([this, id, result = std::move(index)] { finish_reads(id, result); });
     };
     (void)raft_loop_.post(
-        [feed = feed_, mode = read_mode, deadline = batch.deadline, done = std::move(on_result)]() mutable {
+        [feed = feed_, mode = key.first, deadline = batch.deadline, done = std::move(on_result)]() mutable {
           feed->read(mode, deadline, std::move(done));
         });
     sent_.emplace(id, std::move(batch));

@@ -45,7 +45,8 @@ class StateReplica final : public StateSource {
   std::uint64_t observed_index_ = 0;
   std::pair<std::uint64_t, raft::ServerId> observed_role_{};  // the term and its leader
   bool applying_ = false;
-  std::map<model::ReadMode, ReadBatch> gathering_;
+  std::map<std::pair<model::ReadMode, bool>, ReadBatch>
+      gathering_;  // by mode and whether the deadline is short
   std::map<std::uint64_t, ReadBatch> sent_;
   std::uint64_t last_batch_ = 0;
   std::size_t pending_reads_ = 0;

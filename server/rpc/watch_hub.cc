@@ -203,8 +203,8 @@ void WatchHub::on_changes(const model::ChangeSet& changes, const model::Catalog&
   // A saved state came back: as large a change as the catalog.
   if (generation_of(catalog_) != 0 && generation_of(catalog) != generation_of(catalog_)) return on_loaded(catalog);
   if (pacer_.is_full(changes)) send_held_changes();
-  if (!pacer_.hold(changes, catalog, loop_.now())) return send_changes(changes, catalog);
   if (std::ranges::any_of(changes.rows, model::is_catalog_table, &model::RowChange::table_id)) changed_at_ = changes.index;
+  if (!pacer_.hold(changes, catalog, loop_.now())) return send_changes(changes, catalog);
   if (pace_timer_.deadline() == kNever) pace_timer_.start_at(pacer_.due());
 }
 
@@ -240,7 +240,7 @@ void WatchHub::send_changes(const model::ChangeSet& changes, const model::Catalo
   message.hashes = catalog.table_hashes();
   message.leader_contact = leader_contact();
   Delta delta{changes.index, message.hashes, shared(message)};
-  announced_ = changed_at_ = changes.index;
+  announced_ = changes.index;
   TopicRouter::Deliveries deliveries = router_ ? router_->route(message, catalog) : TopicRouter::Deliveries();
   for (const StreamId id : complete_)
     deliveries.emplace_back(id, subscribers_.at(id)->feed == Feed::Complete ? delta.bytes : heartbeat(Feed::Heartbeats, changes.index));

@@ -135,6 +135,14 @@ TEST_CASE("rpc bridge: unanswered calls of low priority hold back only their own
   EXPECT(rig.run_both([&] { return held.size() == 5; }));
 }
 
+TEST_CASE("rpc bridge: calls of low priority expire while none may start") {
+  Bridged rig({.low_priority_wait = Duration::zero(), .low_priority_started = 0});
+  rig.call(kLow, 3);
+  rig.call(kNormal, 1);
+  REQUIRE(rig.finish());
+  EXPECT_EQ(rig.shed(), 3);
+}
+
 TEST_CASE("rpc bridge: a full queue rejects calls of its own priority only") {
   Bridged rig({.queued_calls = 5, .queued_bytes = 100, .window = 2});
   rig.call(kNormal, 10);
