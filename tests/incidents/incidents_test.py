@@ -21,6 +21,7 @@ RECURRENCE_SECONDS = 150
 LASTING_SECONDS = 100  # a fault that spans twelve steps takes as long to clear as one that recurs
 # A diagnostic command may report a failure (1) or a denial (4), and `timeout` ends one that streams (124).
 COMMAND_STATUSES = (0, 1, 4, 124)
+COMMANDS_OF_OTHER_TESTS = ["token revoke"]  # tests/e2e/autoscaling_test.py
 
 
 def summary(problems):
@@ -41,6 +42,7 @@ def every_command_is_required():
     verbs = set(re.findall(r'command_action\([^;]*?\."[^;"]*"([a-z][a-z -]*)"', sources))
     required = [command for incident in INCIDENTS + WIDE_INCIDENTS
                 for command in incident.commands + incident.afterwards]
+    required += COMMANDS_OF_OTHER_TESTS
     missing = [verb for verb in verbs if not any(command.startswith(verb) for command in required)]
     expect(len(verbs) > 10 and not missing, f"no incident requires {missing} of {verbs}")
     return f"{len(verbs)} commands"
