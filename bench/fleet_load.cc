@@ -30,7 +30,7 @@ namespace {
 constexpr std::size_t kStartingMax = 16;  // while the fleet is built; later starts are not paced
 constexpr Duration kProgressTimeMax = minutes(2);
 constexpr Duration kIdleTimeMax = hours(1);
-constexpr Duration kBootSpread = seconds(5);
+constexpr Duration kPowerOnSpread = seconds(5);
 constexpr Duration kRunawayPause = milliseconds(2);
 constexpr Duration kExchangeInterval = seconds(150);  // as with 10,000 members
 
@@ -114,7 +114,7 @@ class Hosts {
       const auto boot = [this, &host = entry.second] {
         if (Status started = host.start(); !started.ok()) status_ = std::move(started);
       };
-      boots_.emplace_back(fleet_.loop, boot).start_after(fleet_.rng.between(Duration(0), kBootSpread));
+      boots_.emplace_back(fleet_.loop, boot).start_after(fleet_.rng.between(Duration(0), kPowerOnSpread));
     }
   }
 
@@ -276,7 +276,7 @@ Status run_gossip(FleetParts& fleet, std::span<const std::string> arguments) {
   return serve(fleet.loop, members);
 }
 
-Status run(const std::vector<std::string>& arguments) {
+Status run_fleet(const std::vector<std::string>& arguments) {
   const bool is_hosts = arguments.size() == 6 && arguments[0] == "hosts";
   if (!is_hosts && (arguments.size() < 5 || arguments.size() % 2 == 0 || arguments[0] != "gossip"))
     return error(Code::Invalid, "invalid arguments; see bench/fleet_load.cc");
@@ -291,7 +291,7 @@ Status run(const std::vector<std::string>& arguments) {
 }  // namespace mesh::bench
 
 int main(int argc, char** argv) {
-  const mesh::Status status = mesh::bench::run({argv + 1, argv + argc});
+  const mesh::Status status = mesh::bench::run_fleet({argv + 1, argv + argc});
   if (!status.ok()) fmt::print(stderr, "fleet_load: {}\n", status.error().message);
   return status.ok() ? 0 : 1;
 }
