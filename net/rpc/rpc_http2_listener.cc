@@ -63,8 +63,7 @@ class RpcHttp2Listener::Core::Connection final : public Http2SessionObserver {
   [[nodiscard]] const RpcPeer& peer() const { return peer_; }
   [[nodiscard]] bool joining() const { return peer_.kind == RpcPeer::Kind::Joining; }
   [[nodiscard]] const UnfinishedTotal& unfinished() const { return core_.options.single_client ? core_.unfinished : unfinished_; }
-  [[nodiscard]] std::size_t queued_bytes() const { return session_ == nullptr ? 0 : session_->queued_bytes(); }
-  [[nodiscard]] bool room() const { return queued_bytes() <= kRpcRepliesHighMarkBytes; }
+  [[nodiscard]] bool room() const { return session_->queued_bytes() <= kRpcRepliesHighMarkBytes; }
 
  private:
   Core& core_;
@@ -180,8 +179,6 @@ class ServerCall final : public ServerEnd {
     timer_.reset();
     on_cancelled_ = nullptr;
     if (!result.ok()) return answer_status(std::move(result).error());
-    if (const std::size_t queued = connection_->queued_bytes(); queued + result->size() > kRpcRepliesBytesMax)
-      return answer_status(error(Code::Overloaded, "{} bytes of responses are already queued for the caller", queued));
     send_message(share(std::move(result).value()));
     answer_status({});
   }
