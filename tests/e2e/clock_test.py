@@ -290,7 +290,16 @@ class ThreeServers(Clocks, Servers):
         self.set_clock(0, wrong)
         eventually("doctor has no objection", lambda: not problems(other))
 
+    def await_clock_comparison(self):
+        """A new cluster's leader knows only its own clock, until it has polled another server."""
+        leader, follower = self.leader(), self.follower()
+        self.set_clock(60, follower)
+        eventually("the leader sees that clock", lambda: f"server {follower.name}" in problems(leader))
+        self.set_clock(0, follower)
+        eventually("doctor has no objection", lambda: not problems(leader))
+
     def leader_ahead(self):
+        self.await_clock_comparison()
         self.expect_no_effect(2 * DAY, "ahead of")
         follower = self.follower()
         self.restart(follower)
