@@ -60,6 +60,26 @@ struct SilenceMark {
   MESH_MESSAGE(SilenceMark, MESH_SILENCE_MARK_FIELDS)
 };
 
+// A figure is absent if it was not measured.
+#define MESH_HOP_FIGURES_FIELDS(F)                                                                        \
+  F(1, std::optional<double>, time, "Time", "mean seconds per request or turn", kOmitEmpty)               \
+  F(2, std::optional<double>, errors, "Errors", "share of calls", kOmitEmpty)                             \
+  F(3, std::optional<double>, error_replies, "ErrorReplies", "share of a database's replies", kOmitEmpty) \
+  F(4, std::optional<double>, round_trip, "RoundTrip", "seconds between the two hosts", kOmitEmpty)       \
+  F(5, std::optional<double>, rate, "Rate", "requests or turns per second", kOmitEmpty)
+struct HopFigures {
+  MESH_MESSAGE(HopFigures, MESH_HOP_FIGURES_FIELDS)
+};
+
+#define MESH_PROBLEM_HOP_FIELDS(F)                        \
+  F(1, std::string, source, "Source", "")                 \
+  F(2, std::string, destination, "Destination", "")       \
+  F(3, HopFigures, before, "Before", "the problem began") \
+  F(4, HopFigures, now, "Now", "")
+struct ProblemHop {
+  MESH_MESSAGE(ProblemHop, MESH_PROBLEM_HOP_FIELDS)
+};
+
 // Kinds are text, so that an agent can show those of a newer server.
 #define MESH_PROBLEM_FIELDS(F)                                                                   \
   F(1, std::string, id, "ID", "the same for as long as the problem lasts")                       \
@@ -79,6 +99,8 @@ struct SilenceMark {
   F(15, ListOf<ProblemAction>, actions, "Actions", "best first")                                 \
   F(16, std::optional<SilenceMark>, silence, "Silence", "set while it is silenced", kOmitEmpty)  \
   F(17, bool, denial, "Denial", "Service denies a caller, and is not failing", kOmitEmpty)       \
+  F(18, ListOf<ProblemHop>, path, "Path", "from the harmed caller to the cause", kOmitEmpty)     \
+  F(19, std::string, resource, "Resource", "that ran short: the name of a Resource", kOmitEmpty) \
   F(30, bool, has_traffic, "HasTraffic", "the text describes calls", kHidden)                    \
   F(31, ListOf<std::string>, named_services, "NamedServices", "also in the text", kHidden)       \
   F(32, ListOf<std::string>, named_nodes, "NamedNodes", "in the text", kHidden)                  \

@@ -3,6 +3,7 @@
 
 #include "model/acl/viewer.h"
 #include "model/problems/problem.h"
+#include "model/problems/resources.h"
 #include "model/telemetry/finding.h"
 
 namespace mesh::model {
@@ -44,11 +45,12 @@ struct InstanceRestart {
 };
 
 // Times are relative, so that a host's wrong clock does not distort them.
-#define MESH_HOST_REPORT_FIELDS(F)                                                   \
-  F(1, bool, enabled, "Enabled", "remote diagnostics are on; otherwise it is empty") \
-  F(2, Duration, uptime, "Uptime", "of the agent's process")                         \
-  F(3, ListOf<ReportedFinding>, findings, "Findings", "errors first")                \
-  F(4, ListOf<InstanceRestart>, restarts, "Restarts", "within kRestartReportPeriod, newest first")
+#define MESH_HOST_REPORT_FIELDS(F)                                                                 \
+  F(1, bool, enabled, "Enabled", "remote diagnostics are on; otherwise it is empty")               \
+  F(2, Duration, uptime, "Uptime", "of the agent's process")                                       \
+  F(3, ListOf<ReportedFinding>, findings, "Findings", "errors first")                              \
+  F(4, ListOf<InstanceRestart>, restarts, "Restarts", "within kRestartReportPeriod, newest first") \
+  F(5, ListOf<ResourceReport>, resources, "Resources", "none from released agents")
 struct HostReport {
   MESH_MESSAGE(HostReport, MESH_HOST_REPORT_FIELDS)
 };

@@ -24,7 +24,10 @@ namespace mesh::model {
   F(10, double, sent, "Sent", "bytes to the service, a second")                                              \
   F(11, double, received, "Received", "bytes from it, a second")                                          \
   F(12, double, calls, "Calls", "requests, and connections that do not carry HTTP, per second")              \
-  F(13, double, errors, "Errors", "share of calls that failed or that the mesh rejected")
+  F(13, double, errors, "Errors", "share of calls that failed or that the mesh rejected") \
+  F(14, std::optional<double>, mean, "Mean", "seconds per request or turn; absent if not measured", kOmitEmpty) \
+  F(15, double, turns, "Turns", "of TCP connections, per second", kOmitEmpty) \
+  F(16, std::optional<double>, error_replies, "ErrorReplies", "share of replies; absent if not measured", kOmitEmpty)
 struct PairTraffic {
   MESH_MESSAGE(PairTraffic, MESH_PAIR_TRAFFIC_FIELDS)
 };

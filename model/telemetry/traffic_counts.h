@@ -26,26 +26,36 @@ struct TrafficColumn {
     Latency,                                             // the first bucket
     Calls = Latency + kTrafficLatencyBounds.size() + 1,  // requests, and connections that do not carry HTTP
     Errors,                                              // calls that failed or that the mesh rejected
+    // Released agents report none of the rest. Without Timed and Micros, the time is not measured.
+    Timed,  // requests that ended, and turns of TCP connections: from the client's bytes to the server's next
+    Micros,   // their time at the caller's agent; a turn that is still open adds what it has run in this step
+    Replies,  // of Redis or PostgreSQL; without any, error replies are not measured
+    ErrorReplies,  // those that report an error; not part of Errors
     End,
   };
 };
 using TrafficCounts = std::array<double, TrafficColumn::End>;
 
-#define MESH_TRAFFIC_RATES_FIELDS(F)                            \
-  F(1, std::string, source, "Source", "", kOmitEmpty)           \
-  F(2, std::string, destination, "Destination", "", kOmitEmpty) \
-  F(3, WallTime, time, "Time", "start of the step", kOmitEmpty) \
-  F(4, double, requests, "Requests", "per second")              \
-  F(5, double, connections, "Connections", "closed per second") \
-  F(6, double, failed, "Failed", "share of requests")           \
-  F(7, double, refused, "Refused", "share of calls")            \
-  F(8, double, denied, "Denied", "per second")                  \
-  F(9, double, median, "Median", "seconds")                     \
-  F(10, double, p99, "P99", "seconds")                          \
-  F(11, double, sent, "Sent", "bytes per second")               \
-  F(12, double, received, "Received", "bytes per second")       \
-  F(13, double, calls, "Calls", "per second")                   \
-  F(14, double, errors, "Errors", "share of calls")
+#define MESH_TRAFFIC_RATES_FIELDS(F)                                                                      \
+  F(1, std::string, source, "Source", "", kOmitEmpty)                                                     \
+  F(2, std::string, destination, "Destination", "", kOmitEmpty)                                           \
+  F(3, WallTime, time, "Time", "start of the step", kOmitEmpty)                                           \
+  F(4, double, requests, "Requests", "per second")                                                        \
+  F(5, double, connections, "Connections", "closed per second")                                           \
+  F(6, double, failed, "Failed", "share of requests")                                                     \
+  F(7, double, refused, "Refused", "share of calls")                                                      \
+  F(8, double, denied, "Denied", "per second")                                                            \
+  F(9, double, median, "Median", "seconds")                                                               \
+  F(10, double, p99, "P99", "seconds")                                                                    \
+  F(11, double, sent, "Sent", "bytes per second")                                                         \
+  F(12, double, received, "Received", "bytes per second")                                                 \
+  F(13, double, calls, "Calls", "per second")                                                             \
+  F(14, double, errors, "Errors", "share of calls")                                                       \
+  F(15, std::optional<double>, mean, "Mean", "seconds per request or turn; absent if not measured",       \
+    kOmitEmpty)                                                                                           \
+  F(16, double, turns, "Turns", "of TCP connections, per second", kOmitEmpty)                             \
+  F(17, std::optional<double>, error_replies, "ErrorReplies", "share of replies; absent if not measured", \
+    kOmitEmpty)
 struct TrafficRates {
   MESH_MESSAGE(TrafficRates, MESH_TRAFFIC_RATES_FIELDS)
 };

@@ -31,6 +31,12 @@ enum class SliceCount : std::uint8_t {
   Received,
   Segments,  // Host: data segments that the callers' agents sent to its agent
   Retransmits,
+  Timed,  // Instance, Host, CallerHost and Path: as in TrafficColumn
+  Micros,
+  RoundTrips,  // Host and CallerHost: samples of the round trip between the two agents, and their sum
+  RoundTripMicros,
+  Replies,  // Instance and Host: as in TrafficColumn
+  ErrorReplies,
   End,
 };
 

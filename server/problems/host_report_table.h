@@ -19,6 +19,7 @@ class HostReportTable {
   struct Contents {
     std::vector<HostFinding> findings;
     std::vector<model::ProblemEvent> restarts;
+    model::ResourcesByNode resources;
     std::vector<std::string> unreported_nodes;  // sorted
     bool truncated = false;                     // findings beyond kProblemFindingsMax are missing
   };

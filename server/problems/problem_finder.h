@@ -6,6 +6,7 @@
 #include "model/catalog/catalog.h"
 #include "model/cluster/member.h"
 #include "model/problems/problem.h"
+#include "model/problems/resources.h"
 #include "model/telemetry/finding.h"
 #include "model/telemetry/traffic_history.h"
 
@@ -24,6 +25,7 @@ struct ProblemInput {
   std::span<const model::ProblemEvent> events;  // recent changes, registrations and restarts, oldest first
   WallTime now;
   model::RowTable<model::Member> members{};
+  model::ResourcesByNode resources{};
 };
 
 class ProblemFinder {

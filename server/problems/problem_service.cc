@@ -68,7 +68,7 @@ struct ProblemService::Evaluator {
     std::ranges::stable_sort(events, {}, &model::ProblemEvent::time);
 
     std::vector<model::Problem> problems =
-        finder.evaluate({catalog, hosts.findings, events, input.now, input.state.members()});
+        finder.evaluate({catalog, hosts.findings, events, input.now, input.state.members(), hosts.resources});
     certificates.add_to(problems, certificate_states(catalog, input.now), input.now);
     acl_capacity.add_to(problems, catalog, input.now);
     if (input.leads) join_tokens.add_to(problems, input.state, input.rejected_joins, input.now);
