@@ -336,7 +336,7 @@ containers::Rejections Agent::set_containers(const std::vector<model::ServiceDef
 
 void Agent::check_result(const std::string& check_id, model::CheckStatus status, std::string_view output) {
   const LocalCheck* check = local_.checks().find(check_id);
-  if (check == nullptr) return;  // it was deregistered while its last run was under way
+  if (check == nullptr) return;  // it was deregistered while its last run was in progress
   const model::CheckStatus before = check->row.status;
   if (!local_.report_check(check_id, status, output).value()) return;
   if (status != before && store_) store_->status_changed(local_);

@@ -44,9 +44,7 @@ void StateFeed::publish(Change change) {
   const bool notifies = queue_->contents.change(
       [&](FeedQueue::Contents& contents) {
         const RaftStatus before = std::exchange(contents.status, status).raft;
-        const bool is_news = change(contents) || before.leader != status.raft.leader ||
-                             before.term != status.raft.term ||
-                             (queue_->wants_all && before.applied != status.raft.applied);
+        const bool is_news = change(contents) || (queue_->wants_all && before.applied != status.raft.applied);
         backlogged_ = contents.bytes > kFeedBytesMax / 4;
         return is_news && !std::exchange(contents.notified, true);
       },

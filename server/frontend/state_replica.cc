@@ -43,8 +43,6 @@ void StateReplica::catch_up() {
     observer_->on_changes(none);
   }
   if (announced != 0) observer_->watches().announce(announced);
-  const std::pair role(latest.raft.term, latest.raft.leader);
-  if (std::exchange(observed_role_, role) != role) observer_->on_role();
   applying_ = false;
 }
 

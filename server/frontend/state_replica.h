@@ -43,7 +43,6 @@ class StateReplica final : public StateSource {
   State state_;
   mutable FeedStatus status_;  // never ahead of the steps that the observer has seen
   std::uint64_t observed_index_ = 0;
-  std::pair<std::uint64_t, raft::ServerId> observed_role_{};  // the term and its leader
   bool applying_ = false;
   std::map<std::pair<model::ReadMode, bool>, ReadBatch>
       gathering_;  // by mode and whether the deadline is short

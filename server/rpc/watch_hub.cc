@@ -520,7 +520,11 @@ void WatchHub::end_if(const std::function<bool(const Subscriber&)>& matches, con
 }
 
 void WatchHub::drop(std::string_view node_id) {
-  end_if([&](const Subscriber& each) { return each.node_id == node_id; }, model::node_removed("this node"));
+  for (auto named = by_node_.find(node_id); named != by_node_.end(); named = by_node_.find(node_id)) {
+    Subscriber& subscriber = *subscribers_.at(named->second);
+    subscriber.end(model::node_removed("this node"));
+    remove(subscriber);
+  }
 }
 
 void WatchHub::closed(Subscriber& subscriber) {
