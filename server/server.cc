@@ -167,7 +167,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<CanaryDuty>();
   add_service<FlowService>(traffic_folder(options.data_dir));
   auto& traffic = add_service<TrafficService>(traffic_folder(options.data_dir));
-  problems_ = &add_service<ProblemService>(traffic, reaping.plan(), joins.rejected_joins());
+  problems_ = &add_service<ProblemService>(traffic, reaping.plan(), joins.rejected_joins(), options.problem_recording);
   add_service<OverviewService>();
   add_service<RelayService>();
   add_service<LookupService>();

@@ -69,6 +69,7 @@ struct ServerOptions {
   bool keeps_membership = true;        // false: Raft's configuration is changed by hand only (tests)
   std::shared_ptr<Monitor<model::Catalog>> shared_catalog{};  // see WatchHub::share_with
   std::string acme_dns_hook{};  // empty: no DNS-01
+  std::string problem_recording{};  // see ProblemRecorder
 };
 
 class Server final : private RaftHostObserver, private StateObserver {

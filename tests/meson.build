@@ -42,6 +42,7 @@ field_tables = executable('field_tables', 'operations/field_tables.cc', include_
   dependencies: [model, shared_pch])
 e2e_programs = programs + [steer_agent, join_flood, judge, field_tables]
 alias_target('e2e_programs', e2e_programs)
+subdir('outages')
 
 # The test e2e_NAME runs e2e/NAME_test.py with the build folder. Keep the list sorted. Optional keys:
 #   script   another NAME for the file        args      replaces the build folder

@@ -38,6 +38,7 @@ Status open_server(NodeProcess& node, ServerPart& server) {
   options.snapshots.folder.path = snapshots.dir.empty() ? server::snapshot_folder(options.data_dir) : snapshots.dir;
   options.snapshots.folder.keep = snapshots.keep;
   options.acme_dns_hook = node.config().acme_dns_hook;
+  if (const char* path = std::getenv("MESHD_RECORD_PROBLEMS")) options.problem_recording = path;
   options.membership.autopilot = node.config().autopilot;
   options.silence_timeout = node.config().silence_timeout;
   options.membership.reap = node.config().reap;

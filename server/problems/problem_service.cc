@@ -6,6 +6,7 @@
 #include "server/problems/cluster_problems.h"
 #include "server/problems/join_token_problems.h"
 #include "server/problems/problem_events.h"
+#include "server/problems/problem_recorder.h"
 #include "server/problems/silences.h"
 #include "server/traffic/traffic_service.h"
 
@@ -47,17 +48,19 @@ struct ProblemService::Evaluator {
     std::vector<model::Problem> problems{};  // found on the Raft loop
   };
 
+  explicit Evaluator(const std::string& recording_path) : recorder(recording_path) {}
+
   Evaluation run(Input input) {
     const model::Catalog& catalog = input.state.catalog();
     const HistoryTable& history = input.state.history();
     HostReportTable::Contents hosts;
     if (input.leads) hosts = input.reports.read(input.state, input.now);
-    for (model::TrafficStepPtr& step : input.steps) {
+    for (const model::TrafficStepPtr& step : input.steps) {
       after_gap = traffic_until != WallTime() && step->start != traffic_until;
       traffic_until = step->start + model::kTrafficStep;
       truncated = step->truncated;
       incomplete_steps = step->missing_reports == 0 ? 0 : incomplete_steps + 1;
-      finder.add_step(std::move(step));
+      finder.add_step(step);
     }
     const WallTime since = input.now - kProblemEventPeriod;
     if (std::exchange(history_hash, history.hash()) != history.hash())
@@ -67,8 +70,10 @@ struct ProblemService::Evaluator {
     events.insert(events.end(), hosts.restarts.begin(), hosts.restarts.end());
     std::ranges::stable_sort(events, {}, &model::ProblemEvent::time);
 
-    std::vector<model::Problem> problems =
-        finder.evaluate({catalog, hosts.findings, events, input.now, input.state.members(), hosts.resources});
+    const ProblemInput facts{catalog,   hosts.findings,        events,
+                             input.now, input.state.members(), hosts.resources};
+    recorder.record(input.steps, facts);
+    std::vector<model::Problem> problems = finder.evaluate(facts);
     certificates.add_to(problems, certificate_states(catalog, input.now), input.now);
     acl_capacity.add_to(problems, catalog, input.now);
     if (input.leads) join_tokens.add_to(problems, input.state, input.rejected_joins, input.now);
@@ -82,6 +87,7 @@ struct ProblemService::Evaluator {
   }
 
   ProblemFinder finder;
+  ProblemRecorder recorder;
   CertificateProblems certificates;
   AclCapacityProblem acl_capacity;
   JoinTokenProblems join_tokens;
@@ -94,11 +100,11 @@ struct ProblemService::Evaluator {
 };
 
 ProblemService::ProblemService(ServiceParts parts, TrafficService& traffic, const ReapPlan& reaping,
-                               const RejectedJoins& rejected_joins)
+                               const RejectedJoins& rejected_joins, const std::string& recording_path)
     : parts_(std::move(parts)),
       reaping_(reaping),
       rejected_joins_(rejected_joins),
-      evaluator_(std::make_shared<Evaluator>()),
+      evaluator_(std::make_shared<Evaluator>(recording_path)),
       current_(std::make_shared<const Evaluation>()),
       timer_(parts_.loop, [this] { evaluate(); }) {
   if (parts_.metrics != nullptr)

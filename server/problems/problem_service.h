@@ -23,7 +23,7 @@ class ProblemService final : public Service {
  public:
   // The other services outlive it.
   ProblemService(ServiceParts parts, TrafficService& traffic, const ReapPlan& reaping,
-                 const RejectedJoins& rejected_joins);
+                 const RejectedJoins& rejected_joins, const std::string& recording_path = {});
 
   void serve(RpcService& rpc) override;
   void on_role() override;
@@ -38,7 +38,7 @@ class ProblemService final : public Service {
     std::vector<model::Problem> problems;
     std::vector<std::string> unreported_nodes;
     WallTime traffic_until;      // the end of the newest step; zero without one
-    bool after_gap = false;      // that step cannot confirm a new problem by itself
+    bool after_gap = false;      // that step alone cannot confirm a new problem
     bool truncated = false;      // that step lacks pairs
     bool active = false;         // the result may change with time alone
     bool at_limit = false;       // pairs, checks, findings or problems were dropped
