@@ -186,6 +186,16 @@ struct PoolFact {
   Duration stranger_ago{};
 };
 
+// The kernel has killed processes of an instance for lack of memory.
+struct MemoryKillFact {
+  std::string id{};
+  std::uint64_t kills = 0;
+  Duration ago{};                 // of the last one
+  bool host_was_short = false;    // the last one happened while the host itself was out of memory
+  std::uint64_t limit_bytes = 0;  // the lowest that applies to it; 0: none is known
+  std::string limited_cgroup{};   // which has that limit
+};
+
 struct DoctorFacts {
   std::string node{};
   WallTime now{};
@@ -206,6 +216,7 @@ struct DoctorFacts {
   std::optional<DataDirFact> data_dir{};
   std::optional<SnapshotsFact> snapshots{};  // of a server that keeps some
   std::vector<ServiceFact> services{};
+  std::vector<MemoryKillFact> memory_kills{};
   std::vector<ExposureFact> exposures{};  // of a host in a mesh
   ClientIpFact client_ip{};               // likewise
   UdpSenderFact udp_senders{};

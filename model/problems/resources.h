@@ -26,8 +26,10 @@ MESH_ENUM(Resource, std::uint8_t, MESH_RESOURCE_VALUES)
   return std::uint32_t{1} << static_cast<int>(resource);
 }
 
-inline constexpr std::size_t kResourceReportsMax = 512;      // of one host; those with shifts come first
-inline constexpr std::size_t kResourceShiftsMax = 64;        // of one host
+inline constexpr std::size_t kResourceReportsMax = 512;  // of one host; those with shifts come first
+inline constexpr std::size_t kResourceShiftsMax = 64;    // of one host
+// Of one host. Released servers reject a host's report that exceeds 64 KiB.
+inline constexpr std::size_t kResourceReportBytesMax = 32 * 1024;
 inline constexpr Duration kResourceShiftKept = minutes(10);  // after it has ended
 
 // A period in which a resource was much scarcer than before. It is no fault in itself.
@@ -37,14 +39,14 @@ inline constexpr Duration kResourceShiftKept = minutes(10);  // after it has end
   F(3, double, now, "Now", "or the last level of a shift that has ended")                         \
   F(4, Duration, age, "Age", "since it began")                                                    \
   F(5, Duration, ended, "Ended", "since it ended; zero while it lasts")                           \
-  F(6, std::string, where, "Where", "the mount point, for disk space")
+  F(6, std::string, where, "Where", "the mount point, or the parent cgroup that has the limit")
 struct ResourceShift {
   MESH_MESSAGE(ResourceShift, MESH_RESOURCE_SHIFT_FIELDS)
 };
 
 #define MESH_RESOURCE_REPORT_FIELDS(F)                                                   \
   F(1, std::string, instance, "Instance", "its ID; empty for the host")                  \
-  F(2, std::uint32_t, measured, "Measured", "resource_bit() of each that could be read") \
+  F(2, std::uint32_t, measured, "Measured", "resource_bit() of each that can be judged") \
   F(3, ListOf<ResourceShift>, shifts, "Shifts", "")
 struct ResourceReport {
   MESH_MESSAGE(ResourceReport, MESH_RESOURCE_REPORT_FIELDS)

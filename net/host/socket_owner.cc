@@ -67,6 +67,7 @@ SocketFacts facts_of(const inet_diag_msg& found, const char* attributes, std::si
   facts.wildcard = ip_of(found.idiag_family, found.id.idiag_src).is_any();
   facts.device = found.id.idiag_if;
   facts.accept_queue_full = found.idiag_state == TCP_LISTEN && found.idiag_rqueue > found.idiag_wqueue;
+  if (found.idiag_state == TCP_LISTEN) facts.accept_queue = found.idiag_rqueue;
   // Of a socket that no process holds, older kernels say uid 0.
   if (found.idiag_inode != 0 || found.idiag_uid != 0) facts.uid = found.idiag_uid;
   if (const auto id = attribute_of<std::uint64_t>(INET_DIAG_CGROUP_ID, attributes, size); id != 0) facts.cgroup_id = id;

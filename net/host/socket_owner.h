@@ -32,6 +32,7 @@ struct SocketFacts {
   std::optional<std::uint64_t> cgroup_id{};
   bool wildcard = false;  // it is bound to 0.0.0.0 or ::
   bool accept_queue_full = false;  // of a listener
+  std::uint32_t accept_queue = 0;  // likewise: the connections that wait to be accepted
   std::uint32_t receive_queue = 0;   // from sender_of() only: the bytes in use
   std::uint32_t receive_buffer = 0;  // and their limit
   std::uint32_t device = 0;  // the index of the interface that it is bound to (SO_BINDTODEVICE); 0: none
