@@ -87,7 +87,7 @@ agent::ListenAddresses listen_addresses(const model::Config& config, const std::
   std::ranges::copy(services->data_plane().proxy->own_listeners(), std::back_inserter(out.all));
   const auto bind = net::IpAddress::parse(config.bind);
   if (!bind.ok() || services->steering() == nullptr) return out;
-  for (const std::int32_t port : {config.ports.gossip, server ? config.ports.rpc : 0, server || config.peering_gateway ? config.ports.gateway : 0})
+  for (const std::int32_t port : {config.ports.gossip, config.ports.metrics, server ? config.ports.rpc : 0, server || config.peering_gateway ? config.ports.gateway : 0})
     if (port > 0) out.all.emplace_back(*bind, static_cast<std::uint16_t>(port));
   return out;
 }

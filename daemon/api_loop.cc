@@ -11,6 +11,7 @@
 #include "base/telemetry/log.h"
 #include "base/mailbox.h"
 #include "daemon/host_config.h"
+#include "daemon/process/metrics_listener.h"
 #include "model/kv/kv.h"
 #include "net/host/own_address.h"
 #include "net/host/resolv_conf.h"
@@ -133,6 +134,10 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
   api_->listen_for_relays(allows_remote_diagnostics(config));
   MESH_TRY_STATUS(open_http(config));
   MESH_TRY_STATUS(open_https(config).context("while opening HTTPS (ports.https, https)"));
+  if (config.ports.metrics != model::kPortOff) {
+    metrics_listener_ = std::make_unique<MetricsListener>(loop(), metrics_, config.http_config);
+    MESH_TRY_STATUS(metrics_listener_->listen(config).context("while opening the metrics listener (ports.metrics)"));
+  }
   api_->set_ui_url(bound_ui_url(config, http_->endpoints()));
   return open_dns(config, rng.next());
 }
@@ -359,6 +364,7 @@ void ApiLoop::stop() {
   Mailbox<bool> drained(1);
   loop().post([this, &drained] {
     dns_->stop_listening();
+    metrics_listener_.reset();
     api_->release_waiting();
     http_->stop(loop().now() + kAnswersMax, [&drained] { (void)drained.push(true); });
   });
@@ -370,6 +376,7 @@ void ApiLoop::stop() {
   dns_.reset();
   lookups_.reset();
   reverse_index_.reset();
+  metrics_listener_.reset();
   http_.reset();
   https_files_.reset();
   api_.reset();

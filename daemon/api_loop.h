@@ -30,6 +30,8 @@
 
 namespace mesh::daemon {
 
+class MetricsListener;
+
 class ApiLoop {
  public:
   explicit ApiLoop(MetricRegistry& metrics);
@@ -115,6 +117,7 @@ class ApiLoop {
   std::unique_ptr<net::HandshakePool> handshakes_;  // null without HTTPS
   std::unique_ptr<HttpsFiles> https_files_;         // likewise
   std::unique_ptr<net::HttpOriginServer> http_;
+  std::unique_ptr<MetricsListener> metrics_listener_;  // null without ports.metrics
   std::unique_ptr<dns::ServerLookups> lookups_;
   std::unique_ptr<dns::ReverseIndex> reverse_index_;
   std::unique_ptr<dns::Server> dns_;

@@ -105,6 +105,8 @@ struct ApiParts {
 [[nodiscard]] net::HttpResponse plain_text(int status, std::string_view text);
 // The HTTP answer to an error: its status by the code, its text, X-Mesh-Error and X-Mesh-Cause.
 [[nodiscard]] net::HttpResponse error_response(const Error& error);
+// The page /metrics, in the format that the client accepts.
+[[nodiscard]] net::HttpResponse metrics_response(const MetricRegistry* metrics, const net::HttpHeaders& request_headers);
 // With the newline behind it that Consul puts there for ?pretty.
 [[nodiscard]] net::HttpResponse json_response(std::string body, const Target& target);
 

@@ -248,5 +248,6 @@
   ACT(AclWrite, Post, "/v1/mesh/join-tokens", mesh_join_token_create, "")                                              \
   ACT(AclWrite, Get, "/v1/mesh/join-tokens", mesh_join_token_list, "")                                                 \
   ACT(AclWrite, Delete, "/v1/mesh/join-tokens/:id", mesh_join_token_delete, "")                                        \
+  READ(Own, Rows, Get, "/v1/mesh/scrape-targets", scrape_targets, "port")                                              \
   ACT(Free, Get, "/v1/mesh/ready", mesh_ready, "")                                                                     \
   ACT(AgentRead, Get, "/metrics", metrics, "")

@@ -93,6 +93,7 @@ Status Predecessor::check(const model::Config& config) const {
     MESH_TRY_STATUS(check_port(address, config.ports.dns).context("ports.dns"));
   MESH_TRY_STATUS(check_port(config.bind, config.ports.gossip).context("ports.gossip"));
   MESH_TRY_STATUS(check_port(config.bind, config.ports.mesh).context("ports.mesh"));
+  MESH_TRY_STATUS(check_port(config.bind, config.ports.metrics).context("ports.metrics"));
   if (identity.record.kind != model::JoinKind::Server) return {};
   return check_port(config.bind, config.ports.rpc).context("ports.rpc");
 }

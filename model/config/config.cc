@@ -220,10 +220,14 @@ class Checker {
            fmt::format("http_config.block_endpoints: \"{}\" is not a path prefix", path),
            "write it as /v1/kv, without wildcards");
     }
-    for (const std::string& network : file.http_config.allow_write_http_from) {
+    client_networks("allow_write_http_from", file.http_config.allow_write_http_from);
+    client_networks("allow_metrics_from", file.http_config.allow_metrics_from);
+  }
+
+  void client_networks(std::string_view key, const ListOf<std::string>& networks) {
+    for (const std::string& network : networks) {
       if (is_network(network)) continue;
-      find(at("http_config", "allow_write_http_from"),
-           fmt::format("http_config.allow_write_http_from: \"{}\" is not a network", network),
+      find(at("http_config", key), fmt::format("http_config.{}: \"{}\" is not a network", key, network),
            "write it as 10.9.0.0/16 or fd00::/8");
     }
   }
@@ -241,6 +245,7 @@ class Checker {
     port("gossip", ports.gossip);
     port("mesh", ports.mesh);
     port("gateway", ports.gateway);
+    port("metrics", ports.metrics);
   }
 
   void limits(const ConfigLimits& limits) {
@@ -596,6 +601,7 @@ Config::Ports effective_ports(const ConfigPorts& ports) {
   take(out.gossip, ports.gossip);
   take(out.mesh, ports.mesh);
   take(out.gateway, ports.gateway);
+  take(out.metrics, ports.metrics);
   return out;
 }
 
@@ -729,6 +735,8 @@ Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& tex
   const ConfigHttps& https = config.https;
   if (config.ports.https != kPortOff && (https.certificate.empty() || https.key.empty() || (https.verify_clients && https.ca.empty())))
     return error(Code::Invalid, "ports.https needs the files https.certificate and https.key; https.verify_clients needs https.ca");
+  if (config.ports.metrics != kPortOff && config.http_config.allow_metrics_from.empty())
+    return error(Code::Invalid, "ports.metrics requires http_config.allow_metrics_from; list the scrapers' networks, as in [10.0.0.9/32]");
   return config;
 }
 

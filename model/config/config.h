@@ -39,7 +39,8 @@ inline constexpr FieldFlags kReloadable = 128;
   F(4, std::optional<std::int32_t>, rpc, "RPC", "server RPC; default 8300")                                \
   F(5, std::optional<std::int32_t>, gossip, "Gossip", "gossip; default 8301")                              \
   F(6, std::optional<std::int32_t>, mesh, "Mesh", "inbound mesh traffic; default 8303")                    \
-  F(7, std::optional<std::int32_t>, gateway, "Gateway", "mesh gateway; default 8304")
+  F(7, std::optional<std::int32_t>, gateway, "Gateway", "mesh gateway; default 8304") \
+  F(8, std::optional<std::int32_t>, metrics, "Metrics", "serves only /metrics, on the bind address; default -1")
 struct ConfigPorts {
   MESH_MESSAGE(ConfigPorts, MESH_CONFIG_PORTS_FIELDS)
 };
@@ -179,7 +180,8 @@ struct ConfigAddresses {
 #define MESH_CONFIG_HTTP_FIELDS(F)                                                           \
   F(1, ListOf<std::string>, block_endpoints, "BlockEndpoints", "path prefixes that get 403", kConsulSecurity) \
   F(2, ListOf<std::string>, allow_write_http_from, "AllowWriteHTTPFrom", "client networks; default: all", kConsulSecurity) \
-  F(3, std::optional<bool>, remote_diagnostics, "RemoteDiagnostics", "serve ?node= requests and report traffic", kSecurity)
+  F(3, std::optional<bool>, remote_diagnostics, "RemoteDiagnostics", "serve ?node= requests and report traffic", kSecurity) \
+  F(4, ListOf<std::string>, allow_metrics_from, "AllowMetricsFrom", "client networks of ports.metrics; default: none", kSecurity)
 struct ConfigHttp {
   MESH_MESSAGE(ConfigHttp, MESH_CONFIG_HTTP_FIELDS)
 };
@@ -322,6 +324,7 @@ struct Config {
     std::int32_t gossip = 8301;
     std::int32_t mesh = 8303;
     std::int32_t gateway = 8304;
+    std::int32_t metrics = kPortOff;
     friend bool operator==(const Ports&, const Ports&) = default;
   };
   std::shared_ptr<const ConfigFile> written{};  // the merged sources, without defaults

@@ -146,6 +146,8 @@ class TrafficAggregator {
   struct Group {
     double retried = 0;
     double client_errors = 0;
+    double round_trips = 0;
+    double round_trip_micros = 0;
     TrafficCounts counts{};
   };
   using Rows = std::map<Names, Row>;

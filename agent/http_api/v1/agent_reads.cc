@@ -4,6 +4,8 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
+#include <map>
 
 #include "agent/http_api/reading.h"
 #include "agent/http_api/routes.h"
@@ -21,6 +23,20 @@ bool is_server(const AgentView& view) {
   const model::NodeId& id = view.local.node().id;
   return view.catalog.server_on(id) != nullptr ||
          (view.members != nullptr && view.members->front().server);
+}
+
+void for_each_member(const AgentView& view, const auto& visit) {
+  if (view.members == nullptr) {
+    for (const model::Node* node : view.catalog.nodes())
+      if (node->id == view.local.node().id || view.catalog.check(node->id, model::kSerfHealth) != nullptr) visit(member_of(view.catalog, *node));
+    return;
+  }
+  for (Member member : *view.members) {
+    if (view.catalog.removal(member.node_id) != nullptr) member.status = MemberStatus::Left;  // gossip only knows that it failed
+    const bool reaped = member.status == MemberStatus::Failed && view.replica_ready && view.catalog.node_name_of(member.node_id).empty();
+    if (reaped) member.status = MemberStatus::Left;
+    visit(member);
+  }
 }
 
 void write_config(JsonWriter& out, const AgentView& view) {
@@ -165,19 +181,31 @@ Status handlers::agent_members(Reading& reading) {
     if (reading.shows(model::AclResource::Node, member.name)) selection.write(out, [&](JsonWriter& json) { write_member(json, member, view.datacenter); });
   };
   out.begin_list();
-  if (!reading.target().flag("wan")) {
-    if (view.members != nullptr) {
-      for (Member member : *view.members) {
-        if (view.catalog.removal(member.node_id) != nullptr) member.status = MemberStatus::Left;  // gossip only knows that it failed
-        const bool reaped = member.status == MemberStatus::Failed && view.replica_ready && view.catalog.node_name_of(member.node_id).empty();
-        if (reaped) member.status = MemberStatus::Left;
-        write(member);
-      }
-    } else {
-      for (const model::Node* node : view.catalog.nodes())
-        if (node->id == view.local.node().id || view.catalog.check(node->id, model::kSerfHealth) != nullptr) write(member_of(view.catalog, *node));
-    }
-  }
+  if (!reading.target().flag("wan")) for_each_member(view, write);
+  out.end_list();
+  return {};
+}
+
+// In the format of Prometheus' http_sd_configs. Failed members stay, so that `up` reports them.
+Status handlers::scrape_targets(Reading& reading) {
+  const auto port = net::parse_port(reading.target().query.get("port").value_or(""));
+  if (!port.ok() || *port == 0) return error(Code::Invalid, "port: specify the agents' ports.metrics, as in ?port=8505");
+  const AgentView& view = reading.view();
+  reading.set_catalog_wide(view.members == nullptr);
+  if (reading.defer(view.members == nullptr ? view.catalog.node_count() : view.members->size())) return {};
+  JsonWriter& out = reading.json();
+  out.begin_list();
+  for_each_member(view, [&](const Member& member) {
+    const auto ip = net::IpAddress::parse(member.address);
+    if (member.status == MemberStatus::Left || !ip.ok() || !reading.shows(model::AclResource::Node, member.name)) return;
+    out.begin_object();
+    out.key("targets");
+    write_texts(out, std::array{net::Address{*ip, *port}.to_string()});
+    write_pairs(out, "labels", std::map<std::string, std::string>{{"instance", member.name},
+                                                                  {"__meta_meshd_datacenter", view.datacenter},
+                                                                  {"__meta_meshd_role", member.server ? "server" : "agent"}});
+    out.end_object();
+  });
   out.end_list();
   return {};
 }

@@ -18,19 +18,12 @@ constexpr std::string_view kOpenMetrics = "application/openmetrics-text";
 constexpr Duration kLogLook = milliseconds(100);
 constexpr Duration kMetricsEvery = seconds(10);  // Consul's interval
 
-bool accepts(const Call& call, std::string_view word) { return call.headers().get("Accept").value_or("").find(word) != std::string_view::npos; }
+bool accepts(const net::HttpHeaders& headers, std::string_view word) { return headers.get("Accept").value_or("").find(word) != std::string_view::npos; }
 
-net::HttpResponse prometheus(const Call& call) {
-  const MetricRegistry* metrics = call.parts().metrics;
-  const bool open = metrics != nullptr && accepts(call, kOpenMetrics);
-  net::HttpResponse response;
-  response.headers.add("Content-Type", open ? "application/openmetrics-text; version=1.0.0; charset=utf-8" : "text/plain; version=0.0.4; charset=utf-8");
-  if (metrics != nullptr) response.body = open ? metrics->openmetrics_text() : metrics->prometheus_text();
-  return response;
-}
+net::HttpResponse prometheus(const Call& call) { return metrics_response(call.parts().metrics, call.headers()); }
 
 bool wants_prometheus(const Call& call) {
-  return call.target().query.get("format").value_or("") == "prometheus" || accepts(call, kOpenMetrics) || accepts(call, "version=0.0.4");
+  return call.target().query.get("format").value_or("") == "prometheus" || accepts(call.headers(), kOpenMetrics) || accepts(call.headers(), "version=0.0.4");
 }
 
 // "2017-08-08 02:55:10 +0000 UTC", as Go prints a time and Telegraf reads it.
@@ -94,6 +87,14 @@ Result<LogLevel> level_asked(const Target& target) {
 }
 
 }  // namespace
+
+net::HttpResponse metrics_response(const MetricRegistry* metrics, const net::HttpHeaders& request_headers) {
+  const bool open = metrics != nullptr && accepts(request_headers, kOpenMetrics);
+  net::HttpResponse response;
+  response.headers.add("Content-Type", open ? "application/openmetrics-text; version=1.0.0; charset=utf-8" : "text/plain; version=0.0.4; charset=utf-8");
+  if (metrics != nullptr) response.body = open ? metrics->openmetrics_text() : metrics->prometheus_text();
+  return response;
+}
 
 void handlers::metrics(std::unique_ptr<Call> call) { call->reply(prometheus(*call)); }
 
