@@ -36,6 +36,11 @@ net::HandshakePool& ServerPart::server_handshakes() {
   return *server_handshakes_;
 }
 
+void ServerPart::relay_reads(const std::function<std::unique_ptr<net::RpcChannel>(net::Loop&)>& connect) {
+  server_->relay_reads(connect(loop()));
+  if (port_ != nullptr) port_->relay_reads(connect);
+}
+
 void ServerPart::start() {
   if (port_ != nullptr) port_->start();
   thread_.start();

@@ -41,6 +41,8 @@ class ServerPart {
   // What gossip tells; from the first call on the server judges its nodes' health. Any thread.
   void gossip_started();
   void on_member(const gossip::MemberEvent& event);
+  // Before start(). `connect` returns a channel to the agent of this process, for the given loop.
+  void relay_reads(const std::function<std::unique_ptr<net::RpcChannel>(net::Loop&)>& connect);
   void start();
   // Hands leadership over, cancels what waits, makes the tables durable, ends the thread; gives up waiting after some seconds.
   void stop();

@@ -11,6 +11,7 @@
 #include "server/auth/gateway_key_service.h"
 #include "server/bootstrap/create_cluster.h"
 #include "server/peering/peering_admin.h"
+#include "server/rpc/api_read_service.h"
 #include "server/rpc/lookup_service.h"
 #include "server/rpc/relay_service.h"
 #include "server/state/levels.h"
@@ -170,7 +171,7 @@ void Server::make_services(const ServerOptions& options) {
   problems_ = &add_service<ProblemService>(traffic, reaping.plan(), joins.rejected_joins(), options.problem_recording);
   add_service<OverviewService>();
   add_service<RelayService>();
-  add_service<LookupService>();
+  install(std::make_unique<LookupService>(loop_, *source_));
   add_service<RateDuty>();
   add_service<QuotaService>();
   add_service<ApiUsageService>();
@@ -193,6 +194,10 @@ Service& Server::install(std::unique_ptr<Service> service) {
   service->on_loaded();
   if (host_->is_leader()) service->on_role();
   return *services_.emplace_back(std::move(service));
+}
+
+void Server::relay_reads(std::unique_ptr<net::RpcChannel> local_agent) {
+  install(std::make_unique<ApiReadService>(*source_, identity_.node_id, std::move(local_agent)));
 }
 
 StateFeed& Server::start_feed(std::shared_ptr<FeedQueue> queue) {

@@ -101,6 +101,9 @@ class Server final : private RaftHostObserver, private StateObserver {
     return static_cast<S&>(install(std::make_unique<S>(service_parts(), std::forward<Args>(args)...)));
   }
 
+  // See ApiReadService. Once, before the loop runs.
+  void relay_reads(std::unique_ptr<net::RpcChannel> local_agent);
+
   // From now on a Frontend serves the remote agents, and gets the state through `queue`. Once, before the loop runs.
   [[nodiscard]] StateFeed& start_feed(std::shared_ptr<FeedQueue> queue);
 

@@ -116,8 +116,10 @@ HttpApi::HttpApi(net::Loop& loop, AgentControl control, ServerClient& servers, R
 }
 
 std::unique_ptr<net::RpcChannel> HttpApi::serve_reads(net::Loop& server_loop) {
-  read_server_ = std::make_unique<ReadServer>(parts_, reads_);
-  read_server_->on_view(view_);
+  if (read_server_ == nullptr) {
+    read_server_ = std::make_unique<ReadServer>(parts_, reads_);
+    read_server_->on_view(view_);
+  }
   return read_server_->connect(server_loop);
 }
 

@@ -43,7 +43,7 @@ class HttpApi final : public net::HttpHandler {
   void publish(AgentViewPtr view);
   // Serves requests relayed from other nodes, or denies them unless `enabled`. Call it before publish().
   void listen_for_relays(bool enabled) { relay_target_ = std::make_unique<RelayTarget>(parts_, audit_, enabled); }
-  // Serves the reads that other agents forward, through a channel for the server's loop. Call it once.
+  // Serves the reads that other agents forward, through a channel for one of the server's loops.
   [[nodiscard]] std::unique_ptr<net::RpcChannel> serve_reads(net::Loop& server_loop);
   void set_ui_url(std::string url) { parts_.access.ui_url = std::move(url); }
   // Before HttpOriginServer::stop(): lets go of whoever waits, so that the drain need not wait for them.

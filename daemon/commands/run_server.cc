@@ -7,7 +7,6 @@
 #include "daemon/commands/node.h"
 #include "daemon/node_process.h"
 #include "daemon/server_part.h"
-#include "server/rpc/api_read_service.h"
 
 namespace mesh::daemon {
 namespace {
@@ -64,7 +63,7 @@ Status serve_as_server(const ConfigReader& read_config, Reexec& reexec) {
                              .describe_link = [] { return "the server is in this process"; },
                              .shared_catalog = server.shared_catalog(),
                              .on_peer_connection = server.peer_handler()}));
-  server.server().add_service<server::ApiReadService>(node.api().serve_reads(server.loop()));
+  server.relay_reads([&node](net::Loop& loop) { return node.api().serve_reads(loop); });
   server.gossip_started();
   server.server().set_on_stream_end([&node](const std::string& node_id) {
     node.process().loop().post([&node, node_id] { node.suspect(node_id); });

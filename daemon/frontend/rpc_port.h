@@ -31,6 +31,11 @@ class RpcPort {
   RpcPort(const RpcPort&) = delete;
   RpcPort& operator=(const RpcPort&) = delete;
 
+  // Before start(). `connect` returns a channel to the agent of this process, for the given loop.
+  template <class Connect>
+  void relay_reads(const Connect& connect) {
+    frontend_.relay_reads(connect(thread_.loop()));
+  }
   // REQUIRES that the server has all its services, and that the raft loop does not run yet.
   void start();
   // On the raft loop. Closes the connections that depend on a root that `trust` lacks.

@@ -36,11 +36,19 @@ Frontend::Frontend(net::Loop& loop, Server& server, const net::LocalRpcListener&
              [&server, raft_loop = server.loop().ref()](const std::string& node_id) {
                (void)raft_loop.post([&server, node_id] { server.on_stream_end(node_id); });
              }),
+      lookups_(loop, replica_),
       bridge_(loop, server.loop().ref(), raft_calls) {}
+
+void Frontend::relay_reads(std::unique_ptr<net::RpcChannel> local_agent) {
+  api_reads_.emplace(replica_, server_.identity().node_id, std::move(local_agent));
+  api_reads_->serve(dispatch_);
+  replica_.add_observer(*api_reads_);
+}
 
 void Frontend::start() {
   reads_.watches().set_notice_source(server_.notice_source());
   reads_.serve(dispatch_);
+  lookups_.serve(dispatch_);
   replica_.connect(server_.start_feed(replica_.queue()), reads_);
   for (const std::string_view path : server_.rpc().paths())
     if (rpc_.shape(path) == net::RpcServer::Shape::None)

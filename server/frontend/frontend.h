@@ -6,6 +6,8 @@
 
 #include "net/rpc/rpc_bridge.h"
 #include "server/frontend/state_replica.h"
+#include "server/rpc/api_read_service.h"
+#include "server/rpc/lookup_service.h"
 
 namespace mesh::server {
 
@@ -16,6 +18,8 @@ class Frontend {
   // `raft_calls` dispatches to server.rpc() on the raft loop.
   Frontend(net::Loop& loop, Server& server, const net::LocalRpcListener& raft_calls, MetricRegistry* metrics);
 
+  // Before start(). See ApiReadService; `local_agent` is a channel for the rpc loop.
+  void relay_reads(std::unique_ptr<net::RpcChannel> local_agent);
   // Before the loops run. REQUIRES that the server has all its services.
   void start();
 
@@ -28,6 +32,8 @@ class Frontend {
   StateReplica replica_;
   RpcService dispatch_;
   ReadService reads_;
+  LookupService lookups_;
+  std::optional<ApiReadService> api_reads_;
   net::RpcBridge bridge_;
 };
 

@@ -51,9 +51,11 @@ void StateReplica::apply(FeedStep step) {
   if (step.kind == FeedStep::Kind::Lost) return observer_->on_state_lost();
   if (step.kind == FeedStep::Kind::Loaded) {
     status_.raft.applied = observed_index_ = state_.catalog().index();
+    for (Service* other : others_) other->on_loaded();
     return observer_->on_loaded();
   }
   status_.raft.applied = observed_index_ = std::max(observed_index_, step.changes.index);
+  for (Service* other : others_) other->on_changes(step.changes);
   observer_->on_changes(step.changes);
   if (step.missed_keys) observer_->recheck_keys();
 }

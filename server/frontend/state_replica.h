@@ -1,5 +1,5 @@
-// The rpc loop's view of the replicated state. It takes the steps of a StateFeed and shows them to one
-// observer.
+// The rpc loop's view of the replicated state. It takes the steps of a StateFeed and shows them to its
+// observers.
 //
 // Thread: the rpc loop. Destroy it only after both loops have stopped.
 #pragma once
@@ -16,6 +16,8 @@ class StateReplica final : public StateSource {
   StateReplica(net::Loop& loop, net::LoopRef raft_loop);
 
   [[nodiscard]] const std::shared_ptr<FeedQueue>& queue() const { return queue_; }
+  // Before connect(). It is told of changes and loads.
+  void add_observer(Service& observer) { others_.push_back(&observer); }
   // Before the loops run. `feed` fills queue(), and is used only on the raft loop.
   void connect(StateFeed& feed, ReadService& observer);
 
@@ -40,6 +42,7 @@ class StateReplica final : public StateSource {
   std::shared_ptr<FeedQueue> queue_ = std::make_shared<FeedQueue>();
   StateFeed* feed_ = nullptr;
   ReadService* observer_ = nullptr;
+  std::vector<Service*> others_;
   State state_;
   mutable FeedStatus status_;  // never ahead of the steps that the observer has seen
   std::uint64_t observed_index_ = 0;

@@ -22,7 +22,7 @@ struct ApiReadService::Pipe final : net::RpcStreamObserver {
 
   void on_message(ByteView message) override {
     // The node may have been removed while its query was blocked.
-    const auto caller = authorized(service.parts_.state(), peer, {}, Wish::ReadCatalog);
+    const auto caller = authorized(service.source_.state(), peer, {}, Wish::ReadCatalog);
     if (!caller.ok()) return on_end(caller.error());
     ++unacknowledged;
     if (!remote->send(net::share(Bytes(message))))
@@ -44,8 +44,9 @@ struct ApiReadService::Pipe final : net::RpcStreamObserver {
   std::unique_ptr<net::RpcStream> local;
 };
 
-ApiReadService::ApiReadService(ServiceParts parts, std::unique_ptr<net::RpcChannel> local_agent)
-    : parts_(std::move(parts)), local_agent_(std::move(local_agent)) {}
+ApiReadService::ApiReadService(const StateSource& source, std::string node_id,
+                               std::unique_ptr<net::RpcChannel> local_agent)
+    : source_(source), node_id_(std::move(node_id)), local_agent_(std::move(local_agent)) {}
 
 ApiReadService::~ApiReadService() = default;
 
@@ -78,7 +79,7 @@ void ApiReadService::on_changes(const model::ChangeSet& changes) {
 
 void ApiReadService::start(Request<model::ApiReadRequest>& request, PendingStream pending) {
   const model::Member* member = request.caller.member;
-  const std::string& node = request.message.origin = member == nullptr ? parts_.node_id : member->name;
+  const std::string& node = request.message.origin = member == nullptr ? node_id_ : member->name;
   const bool has_room = quota_.held_by(node) < model::kApiReadsPerNodeMax && request_bytes_.has_room(node);
   FairQuota::Slot slot = has_room ? quota_.acquire(node) : nullptr;
   if (slot == nullptr)
@@ -88,7 +89,7 @@ void ApiReadService::start(Request<model::ApiReadRequest>& request, PendingStrea
   if (stream == nullptr) return;
   // The local agent would learn of later entries, such as KV writes, only with its next heartbeat.
   std::uint64_t& index = request.message.index;
-  if (index <= parts_.host.core().applied().value()) index = std::min(index, changed_at_);
+  if (index <= source_.status().applied) index = std::min(index, changed_at_);
   Bytes encoded = encode(request.message);
   Pipe& pipe = pipes_.emplace_front(*this);
   pipe.position = pipes_.begin();

@@ -2,11 +2,11 @@
 
 namespace mesh::server {
 
-LookupService::LookupService(ServiceParts parts)
-    : parts_(std::move(parts)),
-      queue_(parts_.loop.ref(), net::WorkerPool::cpu(),
+LookupService::LookupService(net::Loop& loop, const StateSource& source)
+    : source_(source),
+      queue_(loop.ref(), net::WorkerPool::cpu(),
              {.what = "DNS lookups", .capacity = kLookupsPendingMax, .window = 64}),
-      idle_(parts_.loop, [this] { drop_index(); }) {}
+      idle_(loop, [this] { drop_index(); }) {}
 
 void LookupService::serve(RpcService& rpc) {
   const DecodeLimits limits{.size_max = 1024};
@@ -17,8 +17,7 @@ void LookupService::serve(RpcService& rpc) {
 
 void LookupService::look_up(Request<model::LookupRequest>& request, net::RpcReply reply) {
   // The agent's index also counts log entries that are not commands.
-  if (std::max(parts_.host.core().applied().value(), parts_.state().catalog().index()) <
-      request.message.index)
+  if (source_.status().applied < request.message.index)
     return reply.finish(error(Code::Unavailable, "the server is behind this agent"));
   if (!reply.room()) return reply.finish(error(Code::Overloaded, "too many DNS lookups; retry later"));
   auto ticket = queue_.reserve(request.caller.node_id);
@@ -26,7 +25,7 @@ void LookupService::look_up(Request<model::LookupRequest>& request, net::RpcRepl
   idle_.start_after(kLookupIndexIdleMax);
   queue_.submit(
       std::move(*ticket),
-      [this, catalog = parts_.state().catalog(), query = std::move(request.message)]() mutable {
+      [this, catalog = source_.state().catalog(), query = std::move(request.message)]() mutable {
         index_.update(std::move(catalog));
         return encode(index_.find(query));
       },

@@ -1,11 +1,12 @@
 // Serves the DNS lookups that an agent with a partial catalog cannot answer from its subscriptions.
 //
-// Thread: the raft loop. The index is built on first use, on the CPU pool.
+// Thread: the loop of its StateSource. The index is built on first use, on the CPU pool.
 #pragma once
 
 #include "net/loop/work_queue.h"
 #include "server/rpc/lookup_index.h"
 #include "server/rpc/service_parts.h"
+#include "server/rpc/state_source.h"
 
 namespace mesh::server {
 
@@ -14,7 +15,7 @@ inline constexpr Duration kLookupIndexIdleMax = minutes(10);  // an idle index p
 
 class LookupService final : public Service {
  public:
-  explicit LookupService(ServiceParts parts);
+  LookupService(net::Loop& loop, const StateSource& source);
 
   void serve(RpcService& rpc) override;
 
@@ -22,7 +23,7 @@ class LookupService final : public Service {
   void look_up(Request<model::LookupRequest>& request, net::RpcReply reply);
   void drop_index();
 
-  ServiceParts parts_;
+  const StateSource& source_;
   LookupIndex index_;  // used only by jobs
   net::WorkQueue queue_;
   net::Timer idle_;

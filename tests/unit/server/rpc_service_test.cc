@@ -197,7 +197,7 @@ TEST_CASE("a forwarded read waits for catalog changes, but not for KV writes") {
                             [&](const net::RpcRequest& request, std::unique_ptr<net::RpcServerStream>) {
                               received = decode<model::ApiReadRequest>(request.body).value().index;
                             });
-  f.rig.server->add_service<ApiReadService>(listener.connect(f.rig.loop));
+  f.rig.server->relay_reads(listener.connect(f.rig.loop));
   const auto awaited_for = [&](std::uint64_t index) {
     model::ApiReadRequest request;
     request.index = index;
@@ -252,7 +252,7 @@ TEST_CASE("a node at its limit of forwarded reads does not block other nodes") {
                             [&](const net::RpcRequest&, std::unique_ptr<net::RpcServerStream> stream) {
                               accepted.push_back(std::move(stream));
                             });
-  f.rig.server->add_service<ApiReadService>(listener.connect(f.rig.loop));
+  f.rig.server->relay_reads(listener.connect(f.rig.loop));
   REQUIRE(f.rig.join(f.rig.join_request(f.rig.ticket())).ok());
   const auto node = f.rig.listener->connect(f.rig.loop, {Kind::Agent, std::string(kNode)});
   std::vector<std::unique_ptr<net::RpcStream>> reads;

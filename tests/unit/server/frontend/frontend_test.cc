@@ -107,6 +107,24 @@ TEST_CASE("frontend: Raft commits while the rpc loop is stalled, and watches the
   EXPECT_EQ(client.catalog.table_hashes(), rig.server->state().catalog().table_hashes());
 }
 
+TEST_CASE("frontend: DNS lookups are answered while the raft loop is stalled") {
+  const TempDir dir = TempDir::make().value();
+  FrontendRig rig(new_cluster(dir));
+  model::LookupRequest request;
+  request.index = rig.write(registration("host-a", "web"));
+  net::Loop caller("caller");  // the raft loop runs only while the rig waits
+  const auto channel = rig.port.connect(caller);
+  std::optional<Result<Bytes>> reply;
+  const auto call = channel->call({model::kLookupPath}, encode(request), caller.now() + kPatience,
+                                  [&](Result<Bytes> result) {
+                                    reply = std::move(result);
+                                    caller.stop();
+                                  });
+  caller.run();
+  REQUIRE(reply.has_value());
+  EXPECT(reply->ok());
+}
+
 TEST_CASE("frontend: a flood of keys ends no watch, and a blocking read still sees its key") {
   const TempDir dir = TempDir::make().value();
   FrontendRig rig(new_cluster(dir));
