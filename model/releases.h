@@ -82,6 +82,7 @@ inline constexpr std::array kReleases = {
   F(kAllowedServicesLevel, 6, "a member's allowed services can be changed")                                 \
   F(kAtomicWritesLevel, 6, "a destination's intentions change in one command, and queries have a cas")      \
   F(kSilenceGraceLevel, 6, "serfHealth marks the first seconds of a silence")                               \
+  F(kStoredAddressesLevel, 6, "an instance's mesh address is stored if its hash collides")                  \
   F(kProtectionLevel, 6, "an intention can close its service's ports")                                      \
   F(kCallerRecordLevel, 6, "the record of callers has direct connections, and states its gaps")
 

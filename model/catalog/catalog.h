@@ -196,6 +196,9 @@ class Catalog {
   [[nodiscard]] bool address_taken(std::uint32_t address) const { return by_address_.contains(address); }
   // The lowest address in [first, last] that no row has.
   [[nodiscard]] std::optional<std::uint32_t> lowest_free_address(std::uint32_t first, std::uint32_t last) const;
+  // By the numbers in Name::chunks; includes names in quarantine.
+  [[nodiscard]] const ChunkOwners& chunk_owners() const { return chunk_owners_; }
+  [[nodiscard]] std::uint64_t lowest_free_chunk(std::uint32_t first) const { return taken_chunks_.lowest_free(first); }
 
   [[nodiscard]] const Intention* intention(std::string_view id) const;
   // The one for this very pair, in any case. Null: there is none.
@@ -443,6 +446,8 @@ class Catalog {
   RowIndex<Check, CheckOrder> by_instance_;
   PersistentMap<std::uint32_t, std::shared_ptr<const Name>> by_address_;
   AddressRuns taken_addresses_;  // the keys of by_address_
+  ChunkOwners chunk_owners_;
+  AddressRuns taken_chunks_;  // the keys of chunk_owners_
   RowIndex<Intention, IntentionOrder> by_destination_;
   RowIndex<AclObject, AclNameOrder> acl_by_name_;
   PersistentMap<Bytes, AclObjectPtr> by_secret_hash_;

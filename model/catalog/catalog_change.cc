@@ -286,11 +286,21 @@ void Catalog::on_change(const RowTable<Name>::Change& change, std::uint64_t /*in
       by_address_.erase(address);
       taken_addresses_.erase(address);
     }
+    for (const std::uint32_t chunk : change.before->chunks) {
+      const auto* holder = chunk_owners_.find(chunk);
+      if (holder == nullptr || *holder != change.before) continue;  // a restore has already moved it
+      chunk_owners_.erase(chunk);
+      taken_chunks_.erase(chunk);
+    }
   }
   if (!change.after) return;
   const std::uint32_t address = *mesh_address_value(change.after->address);
   by_address_.set(address, change.after);
   taken_addresses_.insert(address);
+  for (const std::uint32_t chunk : change.after->chunks) {
+    chunk_owners_.set(chunk, change.after);
+    taken_chunks_.insert(chunk);
+  }
 }
 
 void Catalog::on_change(const RowTable<Intention>::Change& change, std::uint64_t index) {

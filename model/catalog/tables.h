@@ -69,7 +69,8 @@ inline constexpr TableId kTableGatewayConfig{42};  // see config_table()
 inline constexpr TableId kTableQuotas{43};
 inline constexpr TableId kTableKvTombstones{44};
 inline constexpr TableId kTableSilences{45};
-inline constexpr TableId kTableLast = kTableSilences;  // that this release knows
+inline constexpr TableId kTableAddressHolds{46};
+inline constexpr TableId kTableLast = kTableAddressHolds;  // that this release knows
 
 inline constexpr TableId kConfigTables[] = {kTableConfig, kTableExtendedConfig, kTableGatewayConfig};
 [[nodiscard]] inline bool is_config_table(TableId table) { return table == kTableConfig || table == kTableExtendedConfig || table == kTableGatewayConfig; }

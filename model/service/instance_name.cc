@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <array>
+#include <vector>
 
 #include "base/hash.h"
+#include "model/catalog/catalog.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -26,6 +28,19 @@ constexpr std::array<BlockTier, 4> kBlockTiers{{
 }};
 
 constexpr std::uint64_t kCandidateAddresses = 16;  // per instance
+
+constexpr std::uint32_t kSmallChunksFirst = 0x7fa40000;  // 127.164.0.0/15
+constexpr std::uint32_t kLargeChunksFirst = 0x7fa60000;  // 127.166.0.0/15
+constexpr std::uint32_t kSmallChunkSize = 16;
+constexpr std::uint32_t kLargeChunkSize = 256;
+
+std::vector<InstanceHash> with_derived_addresses(std::span<const AddressedInstance> all) {
+  std::vector<InstanceHash> hashes;
+  hashes.reserve(all.size());
+  for (const AddressedInstance& instance : all)
+    if (instance.stored == kDerivedAddress) hashes.push_back(instance.hash);
+  return hashes;
+}
 
 std::string id_label(std::string_view instance_id) {
   std::string label = fold_name(instance_id);
@@ -112,6 +127,52 @@ std::optional<InstanceHash> InstanceBlock::first_claimant(std::uint32_t address,
     if (owner) return owner;
   }
   return std::nullopt;
+}
+
+std::optional<AddressChunk> AddressChunk::containing(std::uint32_t address) {
+  if (address < kSmallChunksFirst || address >= AddressChunk(kCount).first()) return std::nullopt;
+  if (address < kLargeChunksFirst) return AddressChunk((address - kSmallChunksFirst) / kSmallChunkSize);
+  return AddressChunk(kSmallCount + ((address - kLargeChunksFirst) / kLargeChunkSize));
+}
+
+std::uint32_t AddressChunk::first() const {
+  return number_ < kSmallCount ? kSmallChunksFirst + (number_ * kSmallChunkSize)
+                               : kLargeChunksFirst + ((number_ - kSmallCount) * kLargeChunkSize);
+}
+
+std::optional<std::uint32_t> service_address_for(std::uint32_t address, const ChunkOwners& chunks) {
+  if (const auto block = InstanceBlock::containing(address)) return block->service_address();
+  const auto chunk = AddressChunk::containing(address);
+  const auto* owner = chunk ? chunks.find(chunk->number()) : nullptr;
+  return owner == nullptr ? std::nullopt : mesh_address_value((*owner)->address);
+}
+
+bool is_addressable(const ServiceInstance& instance) {
+  return instance.owner == Owner::Agent && !instance.ports.empty();
+}
+
+AddressedInstance addressed(const ServiceInstance& instance) {
+  return {instance_hash(instance.node_id.text(), instance.id), instance.mesh_address};
+}
+
+std::optional<std::uint32_t> address_of_instance(std::uint32_t service_address,
+                                                 const AddressedInstance& instance,
+                                                 std::span<const AddressedInstance> all) {
+  if (instance.stored == kNoAddressLeft) return std::nullopt;
+  if (instance.stored != kDerivedAddress) return instance.stored;
+  const auto block = InstanceBlock::of_service(service_address);
+  const auto address = block ? block->address_of(instance.hash, with_derived_addresses(all)) : std::nullopt;
+  if (!address || std::ranges::find(all, *address, &AddressedInstance::stored) != all.end())
+    return std::nullopt;
+  return address;
+}
+
+std::optional<InstanceHash> instance_at_address(std::uint32_t address,
+                                                std::span<const AddressedInstance> all) {
+  const auto owner = std::ranges::find(all, address, &AddressedInstance::stored);
+  if (owner != all.end()) return owner->hash;
+  const auto block = InstanceBlock::containing(address);
+  return block ? block->owner_of(address, with_derived_addresses(all)) : std::nullopt;
 }
 
 }  // namespace mesh::model

@@ -2,6 +2,9 @@
 // holds all of these, so the row is small. Plain value; any thread.
 #pragma once
 
+#include <memory>
+
+#include "base/persistent_map.h"
 #include "base/schema/message.h"
 #include "model/row.h"
 #include "model/service/service.h"
@@ -21,10 +24,13 @@ struct NamePort {
   F(2, std::string, address, "Address", "mesh address, inside 127.128.0.0/10")                               \
   F(3, ListOf<NamePort>, ports, "Ports", "by mesh_port ascending")                                           \
   F(4, std::optional<WallTime>, released_at, "ReleasedAt", "no instance since; the address stays in quarantine") \
+  F(5, ListOf<std::uint32_t>, chunks, "Chunks", "the AddressChunk numbers for its instances", kHidden)       \
   MESH_ROW_FIELDS(F)
 struct Name {
   MESH_MESSAGE(Name, MESH_NAME_FIELDS)
 };
+
+using ChunkOwners = PersistentMap<std::uint32_t, std::shared_ptr<const Name>>;  // by chunk number
 
 inline constexpr std::uint16_t kHttpMeshPort = 80;  // also leads to the main port of an http service
 

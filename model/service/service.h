@@ -311,6 +311,7 @@ struct ServiceDefinition {
   MESH_SERVICE_SHARED_FIELDS(F, Boxed)                                                                       \
   MESH_SERVICE_MORE_FIELDS(F, Boxed)                                                                         \
   F(29, Owner, owner, "Owner", "", kOutput)                                                                  \
+  F(30, std::uint32_t, mesh_address, "MeshAddress", "set by the servers; see AddressedInstance", kHidden)    \
   MESH_ROW_FIELDS(F)
 struct ServiceInstance {
   MESH_MESSAGE(ServiceInstance, MESH_SERVICE_INSTANCE_FIELDS)

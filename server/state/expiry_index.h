@@ -40,6 +40,14 @@ class ExpiryIndex {
     return first;
   }
 
+  // The key with the earliest time, if that is not after `time`. Unlike keys_until(), it visits one row.
+  [[nodiscard]] std::optional<Bytes> oldest_until(model::TableId table, WallTime time) const {
+    const auto it = rows_.lower_bound(Key(table, WallTime::min(), Bytes()));
+    if (it == rows_.end()) return std::nullopt;
+    const auto& [row_table, row_time, key] = it->first;
+    return row_table == table && row_time <= time ? std::optional(key) : std::nullopt;
+  }
+
  private:
   using Key = std::tuple<model::TableId, WallTime, Bytes>;
 

@@ -29,6 +29,7 @@ Bytes key_of(const model::ProblemSilence& silence) { return silence.id; }
 Bytes key_of(const model::Member& member) { return member.node_id.text(); }
 Bytes key_of(const model::Leaf& leaf) { return model::leaf_key(leaf.not_after, leaf.serial); }
 
+Bytes key_of(const AddressHold& hold) { return address_hold_key(hold.service, hold.instance); }
 Bytes key_of(const KvTombstone& tombstone) { return tombstone.key; }
 Bytes key_of(const model::LockDelay& delay) { return delay.key; }
 Bytes key_of(const StagedImport& batch) { return staged_import_key(batch.peer, batch.sequence); }
@@ -66,6 +67,8 @@ std::optional<WallTime> expiry_of(const State& state, const model::RowChange& ro
   switch (row.table_id.value()) {
     case model::kTableNames.value():
       return time_of_row(catalog.name_rows().find(row.key), &model::Name::released_at);
+    case model::kTableAddressHolds.value():
+      return time_of_row(state.address_holds().find(row.key), &AddressHold::released_at);
     case model::kTableAcl.value():
       return time_of_row(catalog.acl_rows().find(row.key), &model::AclObject::expires_at);
     case model::kTableRemovals.value():
@@ -117,6 +120,7 @@ Status State::change_indexed(const model::RowTable<T>& table, const model::RowCh
   if (before == after) return {};
   lookups_.replace(before, after);
   if constexpr (std::is_same_v<T, model::ServiceInstance>) port_claims_.replace(before, after);
+  if constexpr (std::is_same_v<T, model::ServiceInstance>) stored_addresses_.replace(before.get(), after.get());
   return {};
 }
 
@@ -155,6 +159,8 @@ Status State::change_table(const model::RowChange& row, std::uint64_t index) {
       return change_in(quotas_, row);
     case model::kTableSilences.value():
       return change_in(silences_, row);
+    case model::kTableAddressHolds.value():
+      return change_address_hold(row);
     case model::kTableKvTombstones.value():
       return change_tombstone(row);
     default:
@@ -184,6 +190,13 @@ Status State::change_tombstone(const model::RowChange& row) {
   if (existed) kv_tombstone_bytes_ -= row.key.size();
   if (row.value) kv_tombstone_bytes_ += row.key.size();
   if (row.value && row.key.empty()) kv_.forget_deletions(kv_tombstones_.find(row.key)->index);
+  return {};
+}
+
+Status State::change_address_hold(const model::RowChange& row) {
+  const std::shared_ptr<const AddressHold> before = address_holds_.share(row.key);
+  MESH_TRY_STATUS(change_in(address_holds_, row));
+  stored_addresses_.replace(before.get(), address_holds_.find(row.key));
   return {};
 }
 
@@ -250,6 +263,7 @@ std::vector<model::RowChange> State::next_rows(model::RowCursor& cursor, std::si
   model::next_rows(quotas_, model::kTableQuotas, cursor, bytes_max, out);
   model::next_rows(kv_tombstones_, model::kTableKvTombstones, cursor, bytes_max, out);
   model::next_rows(silences_, model::kTableSilences, cursor, bytes_max, out);
+  model::next_rows(address_holds_, model::kTableAddressHolds, cursor, bytes_max, out);
   cursor.done = cursor.table > model::kTableLast;
   return out;
 }

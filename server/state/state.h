@@ -20,6 +20,7 @@
 #include "model/catalog/row_table.h"
 #include "model/identity/token.h"
 #include "model/routing/chain_checker.h"
+#include "server/state/address_holds.h"
 #include "server/state/expiry_index.h"
 #include "server/state/history_table.h"
 #include "server/state/kv_table.h"
@@ -132,9 +133,11 @@ class State {
   [[nodiscard]] const model::RowTable<RestoreChunk>& restore_chunks() const { return restore_; }
   [[nodiscard]] const model::RowTable<StagedImport>& staged_imports() const { return staged_imports_; }
 
+  [[nodiscard]] const model::RowTable<AddressHold>& address_holds() const { return address_holds_; }  // by address_hold_key()
+  [[nodiscard]] const StoredAddresses& stored_addresses() const { return stored_addresses_; }
   [[nodiscard]] const PortClaims& port_claims() const { return port_claims_; }
   [[nodiscard]] const RowLookups& lookups() const { return lookups_; }
-  // Mesh names by released_at, ACL and join tokens by expires_at, removals by until, revocations by not_after,
+  // Mesh names and address holds by released_at, ACL and join tokens by expires_at, removals by until, revocations by not_after,
   // ephemeral members by revoked_at, quota rows by the start of their day.
   [[nodiscard]] const ExpiryIndex& expiries() const { return expiries_; }
   // The lowest level that a member of kind Agent has reported. Revoked members do not count.
@@ -160,6 +163,7 @@ class State {
   void count_agent(const model::Member* member, int step);
   Status change_catalog(const model::RowChange& row, std::uint64_t index);
   Status change_tombstone(const model::RowChange& row);
+  Status change_address_hold(const model::RowChange& row);
   Status change_member(const model::RowChange& row);
 
   const MessageTable* entry_table_ = &model::ConfigEntry::table();
@@ -183,6 +187,8 @@ class State {
   model::RowTable<TokenSecret> token_secrets_;
   model::RowTable<model::QuotaRow> quotas_;
   model::RowTable<model::ProblemSilence> silences_;
+  model::RowTable<AddressHold> address_holds_;
+  StoredAddresses stored_addresses_;
   ExpiryIndex expiries_;
   PortClaims port_claims_;
   RowLookups lookups_;

@@ -38,6 +38,7 @@
 #include "model/names.h"
 #include "model/routing/route_chain.h"
 #include "model/service/instance_name.h"
+#include "model/service/name.h"
 #include "model/service/service.h"
 #include "net/address.h"
 #include "net/ip_network.h"
@@ -90,6 +91,7 @@ struct MeshEndpoint {
   bool drained = false;       // it is in maintenance mode
   bool host_drained = false;  // its host is
   bool checked = false;       // it or its host has a health check, apart from gossip's
+  std::uint32_t stored_address = 0;  // see model::AddressedInstance
 
   [[nodiscard]] bool usable() const { return healthy && weight != 0; }
   friend bool operator==(const MeshEndpoint&, const MeshEndpoint&) = default;
@@ -353,6 +355,7 @@ struct ProxySnapshot : SourcedParts {
   std::shared_ptr<const PortlessNames> portless = std::make_shared<PortlessNames>();
   std::shared_ptr<const EndpointTable> endpoints;
   std::shared_ptr<const UnloadedServices> unloaded;
+  std::shared_ptr<const model::ChunkOwners> chunk_owners = std::make_shared<model::ChunkOwners>();
   std::shared_ptr<const ServiceDemand> demand;
   std::shared_ptr<const ChainTable> chains;
   std::shared_ptr<const GuardedChains> guarded_chains = std::make_shared<GuardedChains>();
