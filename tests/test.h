@@ -36,6 +36,18 @@
 
 namespace mesh {
 
+template <class Row>
+class TableName;
+// Lets EXPECT_EQ compare a name with its released text.
+template <class Row>
+bool operator==(const TableName<Row>& name, const char* text) {
+  return name.view() == text;
+}
+template <class Row>
+std::ostream& operator<<(std::ostream& out, const TableName<Row>& name) {
+  return out << name.view();
+}
+
 // A code, or success; equal to a Code, printed by name.
 struct Outcome {
   std::optional<Code> code;

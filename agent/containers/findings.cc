@@ -65,7 +65,7 @@ model::Finding container_finding(const Container& container) {
 model::Finding direct_call_finding(const Container& pod) {
   const bool counted = pod.firewall.counted;
   return doctor::warning(
-      {counted ? "exposure" : "closed ports", pod.name},
+      {counted ? model::CheckName("exposure") : "closed ports", pod.name},
       fmt::format("{} direct connections {}", counted ? "would have refused" : "has refused",
                   pod.direct_calls),
       "if they are wanted, add the caller to the mesh, or the port to the pod's annotation mesh.open-ports");

@@ -94,7 +94,7 @@ void explain_source(const RegistrationFacts& facts, const std::string& source, F
   if (model::is_node_source(source) || model::is_peer_key(source)) return;
   auto cause = name_cause(facts.view, source);
   if (!cause) cause = certificate_cause(facts, source);
-  const auto uncertified = std::ranges::find(steps, "certificate", &model::Finding::check);
+  const auto uncertified = std::ranges::find(steps, model::CheckName("certificate"), &model::Finding::check);
   if (cause && uncertified != steps.end()) return add_cause(*uncertified, std::move(*cause));
   if (!cause) cause = join_token_cause(facts, source);
   if (cause)

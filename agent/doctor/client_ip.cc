@@ -8,7 +8,7 @@
 namespace mesh::agent::doctor {
 namespace {
 
-constexpr std::string_view kClientIpCheck = "client addresses";
+constexpr model::CheckName kClientIpCheck = "client addresses";
 // FTP, SSH, SMTP and SMB. Their servers run as root, and decide by the client's address.
 constexpr std::uint16_t kAddressRulePorts[] = {21, 22, 25, 139, 445, 465, 587};
 

@@ -15,17 +15,18 @@ using model::Finding;
 using model::FindingLevel;
 
 Finding ok(Place place, std::string what) {
-  return {FindingLevel::Ok, std::string(place.check), std::move(place.where), std::move(what), {}};
+  return {FindingLevel::Ok,        place.check, std::move(place.where), std::move(what), {}, {},
+          std::move(place.subject)};
 }
 
 Finding warning(Place place, std::string what, std::string fix) {
-  return {FindingLevel::Warning, std::string(place.check), std::move(place.where), std::move(what),
-          std::move(fix)};
+  return {FindingLevel::Warning, place.check, std::move(place.where),  std::move(what),
+          std::move(fix),        {},          std::move(place.subject)};
 }
 
 Finding fault(Place place, std::string what, std::string fix) {
-  return {FindingLevel::Error, std::string(place.check), std::move(place.where), std::move(what),
-          std::move(fix)};
+  return {FindingLevel::Error, place.check, std::move(place.where),  std::move(what),
+          std::move(fix),      {},          std::move(place.subject)};
 }
 
 void append(Findings& to, Findings more) { std::move(more.begin(), more.end(), std::back_inserter(to)); }

@@ -13,15 +13,16 @@
 #include "base/os/resources.h"
 #include "base/text/shell.h"
 #include "base/time.h"
-#include "model/telemetry/finding.h"
+#include "model/telemetry/checks.h"
 
 namespace mesh::agent::doctor {
 
 using Findings = std::vector<model::Finding>;
 
 struct Place {
-  std::string_view check;
+  model::CheckName check;
   std::string where;
+  model::FindingSubject subject{};
 };
 
 [[nodiscard]] model::Finding ok(Place place, std::string what);

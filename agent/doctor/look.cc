@@ -174,7 +174,7 @@ Status ask_resolver(DnsFact& dns) {
 
 doctor::Findings look_at_host(DoctorFacts& facts) {
   doctor::Findings skipped;
-  const auto skips = [&skipped](std::string_view check, const Status& looked) {
+  const auto skips = [&skipped](model::CheckName check, const Status& looked) {
     if (!looked.ok()) skipped.push_back(model::not_checked(check, "this host", looked.error()));
     return !looked.ok();
   };

@@ -47,7 +47,7 @@ void RevertedServersCheck::on_view(const AgentViewPtr& view) {
 
 void RevertedServersCheck::add_facts(DoctorFacts& facts) const {
   if (last_ == nullptr) return;
-  Place place{model::kRevertedCheck, "the servers"};
+  Place place{"reverted", "the servers"};
   if (is_ahead_of_servers(*last_)) {
     facts.reverted.push_back(
         fault(std::move(place),

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "agent/http_api/call.h"
+#include "model/telemetry/checks.h"
 
 namespace mesh::agent {
 namespace {

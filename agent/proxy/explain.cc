@@ -18,6 +18,7 @@
 #include "model/plan/default_host.h"
 #include "model/routing/route_text.h"
 #include "model/routing/routed_path.h"
+#include "model/telemetry/checks.h"
 #include "net/tls/identity.h"
 
 namespace mesh::proxy {
@@ -158,8 +159,8 @@ class Explanation {
   }
 
  private:
-  void add(FindingLevel level, std::string_view check, std::string where, std::string what, std::string fix = {}) {
-    out_.findings.push_back({level, std::string(check), std::move(where), std::move(what), std::move(fix)});
+  void add(FindingLevel level, model::CheckName check, std::string where, std::string what, std::string fix = {}) {
+    out_.findings.push_back({level, check, std::move(where), std::move(what), std::move(fix)});
   }
 
   [[nodiscard]] bool runs_here(const std::string& service) const {
@@ -261,25 +262,25 @@ class Explanation {
 
   bool listener() {
     if (listener_ == nullptr)
-      add(FindingLevel::Error, model::kListenerCheck, destination_, "is not an HTTP listener of a gateway on this host",
+      add(FindingLevel::Error, "listener", destination_, "is not an HTTP listener of a gateway on this host",
           fmt::format("check the port with 'meshctl routes show {}', and pass a host of the gateway as --node", destination_));
     else if (listener_->owner != source_)
-      add(FindingLevel::Error, model::kListenerCheck, destination_, "its clients call as " + listener_->owner, fmt::format("use the source {}", listener_->owner));
+      add(FindingLevel::Error, "listener", destination_, "its clients call as " + listener_->owner, fmt::format("use the source {}", listener_->owner));
     else
       open_listener();
     if (const std::string limits = listener_ != nullptr ? describe(listener_->ingress->client_limits) : std::string(); !limits.empty() && listener_->owner == source_)
-      add(FindingLevel::Ok, model::kListenerCheck, destination_, "allows each client address " + limits);
+      add(FindingLevel::Ok, "listener", destination_, "allows each client address " + limits);
     return listener_ != nullptr && listener_->owner == source_;
   }
 
-  // The routes are explained even without a certificate, so that is not a finding of kListenerCheck.
+  // The routes are explained even without a certificate, so that is not a finding of "listener".
   void open_listener() {
     std::map<std::string, bool> served;  // by host pattern
     for (const IngressCertificate& one : listener_->ingress->certificates)
       served[model::fold_name(one.host)] |= one.identity != nullptr && (!one.acme || one.identity->leaf().not_after >= wall_now());
     const bool accepts = served.empty() || std::ranges::any_of(served, [](const auto& host) { return host.second; });
     if (accepts)
-      add(FindingLevel::Ok, model::kListenerCheck, destination_, fmt::format("accepts {} from external clients at {}", from_.outsider->tls ? "HTTPS" : "HTTP", listener_->at.to_string()));
+      add(FindingLevel::Ok, "listener", destination_, fmt::format("accepts {} from external clients at {}", from_.outsider->tls ? "HTTPS" : "HTTP", listener_->at.to_string()));
     const std::string_view requested = request_.head.headers.get("host").value_or("");
     for (const auto& [host, usable] : served) {
       if (usable) continue;
@@ -342,7 +343,7 @@ class Explanation {
     net::HttpResponse response = local_response(report);
     if (const auto login = report.reason == model::ReasonCode::LoginRequired ? response.headers.get("location") : std::nullopt)
       response.headers.set("location", model::target_path(*login));  // its query is random
-    add(level, model::kResponseCheck, service, fmt::format("{} gets status {} from the proxy{}{}", question_.path, response.status, why, telling_headers(response.headers)));
+    add(level, "response", service, fmt::format("{} gets status {} from the proxy{}{}", question_.path, response.status, why, telling_headers(response.headers)));
   }
 
   // REQUIRES the route's finding.
@@ -430,10 +431,10 @@ class Explanation {
     if (method_.empty() || request_.head.headers.get("host")) return true;
     const auto host = model::default_host(chain);
     if (!host.ok()) {
-      add(FindingLevel::Error, model::kListenerCheck, destination_, host.error().message, "list the host names: meshctl routes show " + destination_);
+      add(FindingLevel::Error, "listener", destination_, host.error().message, "list the host names: meshctl routes show " + destination_);
     } else if (!host->empty()) {
       request_.head.headers.add("host", *host);
-      add(FindingLevel::Ok, model::kListenerCheck, destination_, fmt::format("assuming Host: {}", *host));
+      add(FindingLevel::Ok, "listener", destination_, fmt::format("assuming Host: {}", *host));
     }
     return host.ok();
   }
@@ -453,7 +454,7 @@ class Explanation {
     const model::GuardedChain* guarded = guarded_chain();
     if (chain != nullptr && !choose_host(*chain)) return {};
     if (const auto last = method_.empty() ? std::nullopt : prepare_outbound(from_, request_.head)) {
-      add(FindingLevel::Ok, model::kResponseCheck, destination_, fmt::format("{} gets status {} from the proxy, because Max-Forwards is 0", question_.path, last->status));
+      add(FindingLevel::Ok, "response", destination_, fmt::format("{} gets status {} from the proxy, because Max-Forwards is 0", question_.path, last->status));
       return {};
     }
     if (from_.outsider != nullptr) prepare_ingress(snapshot_, from_, request_);

@@ -9,6 +9,7 @@
 #include "agent/proxy/balancing/instance_route.h"
 #include "agent/proxy/explain.h"
 #include "agent/proxy/listeners/negotiated.h"
+#include "model/telemetry/checks.h"
 #include "net/mesh_range.h"
 
 namespace mesh::proxy {

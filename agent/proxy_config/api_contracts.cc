@@ -6,6 +6,7 @@
 #include "base/telemetry/log.h"
 #include "model/openapi/contract.h"
 #include "model/openapi/uses.h"
+#include "model/telemetry/checks.h"
 
 namespace mesh::agent {
 namespace {

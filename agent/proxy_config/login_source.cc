@@ -5,6 +5,7 @@
 #include "agent/doctor/facts.h"
 #include "agent/proxy/snapshot/snapshot.h"
 #include "model/policy/login_routes.h"
+#include "model/telemetry/checks.h"
 
 namespace mesh::agent {
 

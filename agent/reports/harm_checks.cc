@@ -47,7 +47,7 @@ std::optional<model::Finding> test_resolver(DoctorFacts facts, bool has_worked) 
   if (!has_worked && !has_local_nameserver()) return std::nullopt;
   (void)look_at_host(facts);
   for (model::Finding& finding : findings_of(facts))
-    if (finding.check == model::kResolverCheck) return std::move(finding);
+    if (finding.check == "dns") return std::move(finding);
   return std::nullopt;
 }
 
@@ -63,7 +63,7 @@ doctor::Findings test_listeners(const std::map<net::Address, std::string>& gatew
     const Reachability result = test_handshake(address);
     if (result != Reachability::NoResponse && result != Reachability::Rejected) continue;
     return {doctor::fault(
-        {model::kFirewallCheck, gateway},
+        {"firewall", gateway},
         fmt::format("its calls have stopped, and even this host cannot connect to its listener at {}: {}",
                     address.to_string(), result == Reachability::NoResponse ? "no response" : "rejected"),
         fmt::format("allow TCP port {} in the firewall of this host", address.port))};
@@ -79,7 +79,7 @@ doctor::Findings mtu_findings(const doctor::ReachabilityTest& first, const docto
   for (std::size_t i = 0; i < first.peers.size(); ++i)
     if (drops_large_packets(first.peers[i]) && drops_large_packets(second.peers.at(i)))
       out.push_back(
-          doctor::fault({model::kMtuCheck, first.peers[i].name},
+          doctor::fault({"mtu", first.peers[i].name},
                         "small packets arrive, but large packets do not: probably an MTU black hole",
                         doctor::mtu_fix(interface)));
   return out;

@@ -16,14 +16,11 @@ constexpr Duration kHostReportRetry = seconds(2);
 // Reverted servers send this host no catalog, but have a leader that accepts its report.
 constexpr std::uint64_t kRevertedServersTerm = std::numeric_limits<std::uint64_t>::max();
 
-// Other warnings are advice, or appear on healthy hosts.
 bool is_present_fault(const model::Finding& finding) {
-  constexpr auto kFaultWarnings = std::to_array<std::string_view>(
-      {"certificates", "clock", "closed ports", "data", "descriptors", "egress", "keys", "reverted",
-       "services", "snapshots", "tokens", "traces", "traffic"});
-  return finding.level == model::FindingLevel::Error ||
-         (finding.level == model::FindingLevel::Warning &&
-          std::ranges::count(kFaultWarnings, finding.check) != 0);
+  const model::Reported reported = finding.check->reported;
+  return finding.level == model::FindingLevel::Error
+             ? reported != model::Reported::Never
+             : finding.level == model::FindingLevel::Warning && reported == model::Reported::Warnings;
 }
 
 Duration refresh_granted(const Bytes& reply) {
@@ -63,7 +60,7 @@ bool HostFaults::update(std::vector<model::Finding> findings, MonoTime now) {
   auto previous = std::exchange(faults_, {});
   bool changed = false;
   for (model::Finding& finding : findings) {
-    std::pair key(finding.check, finding.where);
+    std::pair key(finding.check.text(), finding.where);
     if (!is_present_fault(finding) || faults_.contains(key)) continue;
     Fault fault{std::move(finding), now};
     if (const auto old = previous.extract(key)) {

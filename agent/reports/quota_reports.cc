@@ -113,7 +113,7 @@ void QuotaReports::end_flush() {
 }
 
 void QuotaReports::add_facts(DoctorFacts& facts) const {
-  constexpr std::string_view kQuotasCheck = "quotas";
+  constexpr model::CheckName kQuotasCheck = "quotas";
   for (const std::string& gateway : gateways_) {
     const model::Catalog& catalog = view_->catalog;
     for (std::string& warning : model::unmetered_route_warnings(catalog, gateway))

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "agent/xds/translation.h"
+#include "model/telemetry/checks.h"
 
 namespace mesh::agent::xds {
 namespace {

@@ -27,6 +27,7 @@
 #include "model/names.h"
 #include "model/peering/service_key.h"
 #include "model/policy/authorize.h"
+#include "model/telemetry/checks.h"
 #include "model/telemetry/finding.h"
 #include "net/host/own_address.h"
 #include "net/host/port_owner.h"
@@ -54,7 +55,7 @@ std::string wrapped_finding(const Finding& finding) {
   const std::string text = fmt::format("{}: {}", finding.where, finding.what);
   Terminal column = terminal();
   if (!column.interactive) return head + printable(text) + '\n';
-  const std::size_t indent = 10 + std::max<std::size_t>(finding.check.size(), 12);
+  const std::size_t indent = 10 + std::max<std::size_t>(finding.check.view().size(), 12);
   column.columns -= std::min(column.columns, indent);
   std::string out = head;
   for (const char c : layout_note(text, Tone::Plain, column)) {
@@ -80,8 +81,8 @@ void show_findings(Invocation& run, const model::Diagnosis& diagnosis) {
   else run.print(finding_text(diagnosis));
 }
 
-Finding fault(std::string_view check, std::string where, std::string what, std::string fix) {
-  return {FindingLevel::Error, std::string(check), std::move(where), std::move(what), std::move(fix)};
+Finding fault(model::CheckName check, std::string where, std::string what, std::string fix) {
+  return {FindingLevel::Error, check, std::move(where), std::move(what), std::move(fix)};
 }
 
 void add_taken(std::vector<Finding>& findings, const net::Address& where, std::string_view key) {
@@ -169,7 +170,7 @@ std::vector<Finding> look_at_running_agent(const Invocation& run, const Client& 
   if (why.code == Code::Timeout) return {};  // the error has the advice
   std::vector<Finding> findings{fault("agent", "this host", "it is running, but there is " + why.message.substr(0, why.message.find("; ")),
                                       fmt::format("read its log: 'journalctl -u {}'", server ? "meshd-server" : "meshd"))};
-  if (!usage) findings.push_back(model::not_checked(model::kDescriptorsCheck, "this host", "only root can inspect the agent's process"));
+  if (!usage) findings.push_back(model::not_checked("descriptors", "this host", "only root can inspect the agent's process"));
   return findings;
 }
 

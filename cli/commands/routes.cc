@@ -11,6 +11,7 @@
 #include "model/routing/gateway.h"
 #include "model/routing/route_text.h"
 #include "model/routing/routed_path.h"
+#include "model/telemetry/checks.h"
 #include "model/telemetry/finding.h"
 
 namespace mesh::cli {
@@ -135,7 +136,7 @@ Result<model::Diagnosis> explain_at_agent(Invocation& run, const std::string& fr
   MESH_TRY(diagnosis, response.ok() ? read_response<model::Diagnosis>(*response) : response.error());
   for (const model::Finding& step : diagnosis.findings) {
     if (step.check == "routes") return diagnosis;
-    if (step.check == model::kListenerCheck && step.level == model::FindingLevel::Error) return error(Code::NotFound, "{} {}; pass a host of the gateway as --node", step.where, step.what);
+    if (step.check == "listener" && step.level == model::FindingLevel::Error) return error(Code::NotFound, "{} {}; pass a host of the gateway as --node", step.where, step.what);
   }
   return error(Code::NotFound, "the agent does not route {}; see 'meshctl explain'", run.flag("to"));
 }
@@ -145,9 +146,9 @@ void add_filters(const RouteChain::Rule& rule, const Result<model::Diagnosis>& e
   std::vector<std::string> filters;
   std::vector<std::string> responses;
   if (explained.ok()) {
-    const std::string& route = std::ranges::find(explained->findings, "routes", &model::Finding::check)->where;
+    const std::string& route = std::ranges::find(explained->findings, model::CheckName("routes"), &model::Finding::check)->where;
     for (const model::Finding& step : explained->findings) {
-      if (step.check == model::kResponseCheck) responses.push_back(step.what);
+      if (step.check == "response") responses.push_back(step.what);
       else if (step.where == route && step.check != "routes") filters.push_back(step.what);
     }
   } else {

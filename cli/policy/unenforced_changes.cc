@@ -12,7 +12,7 @@ void warn_of_unenforced_changes(Invocation& run) {
   const auto list = (*client)->get_json("/v1/mesh/problems");
   if (!list.ok()) return;
   for (const JsonValue& problem : list->at("Problems").items())
-    if (cell(problem, "Rule") == model::kRevertedRule && cell(problem, "Severity") == "critical")
+    if (cell(problem, "Rule") == "reverted-servers" && cell(problem, "Severity") == "critical")
       return print_warnings(
           {"changes are stored but not in effect on hosts that reject the servers' catalog, because "
            "the servers were reverted to an older copy; run 'meshctl problems' for the remedy and "

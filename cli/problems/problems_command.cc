@@ -10,6 +10,7 @@
 #include "cli/problems/silence_commands.h"
 #include "cli/terminal.h"
 #include "model/problems/problem.h"
+#include "model/problems/problem_names.h"
 #include "model/releases.h"
 
 namespace mesh::cli {

@@ -9,6 +9,7 @@
 #include "model/acl/credentials.h"
 #include "model/names.h"
 #include "model/problems/problem_list.h"
+#include "model/problems/problem_names.h"
 #include "model/service/sidecar.h"
 
 namespace mesh::model {

@@ -2,10 +2,19 @@
 // thread.
 #pragma once
 
+#include "base/schema/table_name.h"
 #include "model/problems/silence.h"
 #include "model/telemetry/traffic_slice.h"
 
 namespace mesh::model {
+
+// These are text on the wire, so that an agent can show those of a newer server. A literal or a column needs
+// model/problems/problem_names.h.
+using ProblemRule = TableName<struct ProblemRuleRow>;
+using ProblemKind = TableName<struct ProblemKindRow>;
+using EventKind = TableName<struct EventKindRow>;
+using EventAction = TableName<struct EventActionRow>;
+using ActionKind = TableName<struct ActionKindRow>;
 
 #define MESH_AFFECTED_CALLER_FIELDS(F)                                                 \
   F(1, std::string, name, "Name", "")                                                  \
@@ -26,23 +35,26 @@ struct CommonFactor {
 };
 
 // Something that happened in the mesh and may have caused a problem.
-#define MESH_PROBLEM_EVENT_FIELDS(F)                                             \
-  F(1, WallTime, time, "Time", "")                                               \
-  F(2, std::string, kind, "Kind",                                                \
-    "a history kind, such as intention, service-router or service; or restart")  \
-  F(3, std::string, name, "Name", "of the object; an instance is NODE/ID")       \
-  F(4, std::string, action, "Action", "created, changed, deleted or restarted")  \
-  F(5, ListOf<std::string>, services, "Services", "that it concerns; * for all") \
-  F(6, std::string, node, "Node", "", kOmitEmpty)                                \
-  F(7, std::string, summary, "Summary", "one sentence")                          \
-  F(8, std::uint64_t, change, "Change", "its index in the history", kOmitEmpty)  \
-  F(9, bool, undoable, "Undoable", "an undo would succeed now")
+#define MESH_PROBLEM_EVENT_FIELDS(F)                                                                        \
+  F(1, WallTime, time, "Time", "")                                                                          \
+  F(2, EventKind, kind, "Kind", "a history kind, such as intention, service-router or service; or restart") \
+  F(3, std::string, name, "Name", "of the object; an instance is NODE/ID")                                  \
+  F(4, EventAction, action, "Action", "created, changed, deleted or restarted")                             \
+  F(5, ListOf<std::string>, services, "Services", "that it concerns; * for all")                            \
+  F(6, std::string, node, "Node", "", kOmitEmpty)                                                           \
+  F(7, std::string, summary, "Summary", "one sentence")                                                     \
+  F(8, std::uint64_t, change, "Change", "its index in the history", kOmitEmpty)                             \
+  F(9, bool, undoable, "Undoable", "an undo would succeed now")                                             \
+  F(10, std::string, instance, "Instance", "its ID on Node, if the object is one", kOmitEmpty)              \
+  F(11, std::string, source, "Source", "of an intention or grant", kOmitEmpty)                              \
+  F(12, std::string, destination, "Destination", "of an intention or grant", kOmitEmpty)                    \
+  F(13, bool, passing, "Passing", "a check began to pass", kOmitEmpty)
 struct ProblemEvent {
   MESH_MESSAGE(ProblemEvent, MESH_PROBLEM_EVENT_FIELDS)
 };
 
 #define MESH_PROBLEM_ACTION_FIELDS(F)                                                         \
-  F(1, std::string, kind, "Kind", "probe, allow, undo, command or advice")                    \
+  F(1, ActionKind, kind, "Kind", "probe, allow, undo, command or advice")                     \
   F(2, std::string, text, "Text", "one sentence")                                             \
   F(3, std::string, command, "Command", "a shell command that works on any host", kOmitEmpty) \
   F(4, std::string, source, "Source", "of a probe or allow", kOmitEmpty)                      \
@@ -80,14 +92,13 @@ struct ProblemHop {
   MESH_MESSAGE(ProblemHop, MESH_PROBLEM_HOP_FIELDS)
 };
 
-// Kinds are text, so that an agent can show those of a newer server.
 #define MESH_PROBLEM_FIELDS(F)                                                                   \
   F(1, std::string, id, "ID", "the same for as long as the problem lasts")                       \
   F(2, ProblemSeverity, severity, "Severity", "")                                                \
-  F(3, std::string, kind, "Kind", "errors, slow, check, host or cluster")                        \
+  F(3, ProblemKind, kind, "Kind", "errors, slow, check, host or cluster")                        \
   F(4, std::string, title, "Title", "the symptom")                                               \
   F(5, std::string, cause, "Cause", "one or two sentences; says so if the cause is unknown")     \
-  F(6, std::string, rule, "Rule", "the rule that named the cause; unknown if none did")          \
+  F(6, ProblemRule, rule, "Rule", "the rule that named the cause; unknown if none did")          \
   F(7, std::string, service, "Service", "the deepest affected service", kOmitEmpty)              \
   F(8, std::string, node, "Node", "the host at fault", kOmitEmpty)                               \
   F(9, WallTime, since, "Since", "")                                                             \
@@ -105,7 +116,7 @@ struct ProblemHop {
   F(31, ListOf<std::string>, named_services, "NamedServices", "also in the text", kHidden)       \
   F(32, ListOf<std::string>, named_nodes, "NamedNodes", "in the text", kHidden)                  \
   F(33, ListOf<std::string>, named_agents, "NamedAgents", "whose findings it quotes", kHidden)   \
-  F(34, ListOf<std::string>, named_kinds, "NamedKinds", "of the changes in the text", kHidden)
+  F(34, ListOf<EventKind>, named_kinds, "NamedKinds", "of the changes in the text", kHidden)
 struct Problem {
   MESH_MESSAGE(Problem, MESH_PROBLEM_FIELDS)
 };

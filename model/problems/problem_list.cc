@@ -5,6 +5,8 @@
 #include "base/hash.h"
 #include "base/text/utf8.h"
 #include "model/names.h"
+#include "model/problems/problem_names.h"
+#include "model/telemetry/checks.h"
 
 namespace mesh::model {
 
@@ -41,7 +43,10 @@ void sanitize(HostReport& report) {
   for (ReportedFinding& reported : report.findings) {
     reported.age = std::clamp(reported.age, Duration{}, report.uptime);
     Finding& finding = reported.finding;
-    for (std::string* text : {&finding.check, &finding.where, &finding.what, &finding.fix, &finding.cause})
+    FindingSubject& subject = finding.subject;
+    finding.check = CheckName(sanitized_finding_text(finding.check));
+    for (std::string* text : {&finding.where, &finding.what, &finding.fix, &finding.cause, &subject.service,
+                              &subject.instance, &subject.node, &subject.source})
       *text = sanitized_finding_text(*text);
   }
   report.restarts.resize(report.enabled ? std::min(report.restarts.size(), kHostRestartsMax) : 0);

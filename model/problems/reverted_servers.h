@@ -11,9 +11,7 @@ namespace mesh::model {
 // Ends the watch of an agent that is ahead of the servers, once a quorum has confirmed their index.
 inline constexpr Code kServersRevertedCode = Code::Precondition;
 
-inline constexpr std::string_view kRevertedCheck = "reverted";
 // The problem is critical while a host rejects the servers' catalog, and a warning afterwards.
-inline constexpr std::string_view kRevertedRule = "reverted-servers";
 inline constexpr std::string_view kRevertedProblemId = "cluster/reverted";
 inline constexpr std::string_view kRevertedTitle = "The servers were reverted to an older copy of their data";
 inline constexpr std::string_view kRevertedFix =

@@ -3,12 +3,11 @@
 #include <algorithm>
 
 #include "base/ascii.h"
-#include "base/text/scan.h"
 #include "base/text/time_text.h"
 #include "base/text/utf8.h"
 #include "model/acl/attribution.h"
 #include "model/acl/viewer.h"
-#include "model/problems/problem.h"
+#include "model/problems/problem_names.h"
 
 namespace mesh::model {
 
@@ -21,16 +20,9 @@ bool includes_names(const ListOf<std::string>& all, const ListOf<std::string>& s
       some, [&all](const std::string& name) { return std::ranges::find(all, name) != all.end(); });
 }
 
-// Such a problem may name a service, but only as one of its victims, which change with the traffic.
-bool is_infrastructure_rule(std::string_view rule) {
-  return is_among(rule,
-                  "agent-down unreachable-host caller-host address-change packet-loss host zone "
-                  "unreachable-peer finding");
-}
-
 // Whether the problem spreads by reaching more hosts.
 bool counts_hosts(const ProblemSilence& silence) {
-  return silence.service.empty() || silence.kind == "check";
+  return silence.service.empty() || ProblemKind(silence.kind) == "check";
 }
 
 constexpr double kSilencedErrorsNoise = 0.05;
@@ -50,7 +42,7 @@ ProblemSilence silence_of(const Problem& problem) {
   silence.kind = problem.kind;
   silence.rule = problem.rule;
   silence.severity = problem.severity;
-  if (!is_infrastructure_rule(problem.rule)) silence.service = problem.service;
+  if (!problem.rule->infrastructure) silence.service = problem.service;
   silence.node = problem.node;
   silence.errors = worst_caller_errors(problem);
   silence.services = problem.services;
@@ -82,22 +74,22 @@ bool is_in_effect(const ProblemSilence& silence, WallTime now) {
 }
 
 bool covers(const ProblemSilence& silence, const Problem& problem) {
-  if (silence.problem != problem.id || silence.rule != problem.rule || silence.node != problem.node ||
+  if (silence.problem != problem.id || silence.rule != problem.rule.view() || silence.node != problem.node ||
       silence.severity < problem.severity)
     return false;
   if (worst_caller_errors(problem) > 2 * silence.errors + kSilencedErrorsNoise) return false;
   if (counts_hosts(silence) && !includes_names(silence.nodes, problem.named_nodes)) return false;
-  return is_infrastructure_rule(problem.rule) ||
-         (silence.kind == problem.kind && silence.service == problem.service &&
+  return problem.rule->infrastructure ||
+         (silence.kind == problem.kind.view() && silence.service == problem.service &&
           includes_names(silence.services, problem.services));
 }
 
 Status permit_silence(Rights& rights, const ProblemSilence& silence) {
   const Need everything = to_write(AclResource::Operator);
-  if (rights.allows(everything) || silence.kind == "cluster") return rights.require(everything);
-  if (!silence.service.empty() && !is_infrastructure_rule(silence.rule))
+  if (rights.allows(everything) || ProblemKind(silence.kind) == "cluster") return rights.require(everything);
+  if (!silence.service.empty() && !ProblemRule(silence.rule)->infrastructure)
     return rights.require(to_write(AclResource::Service, silence.service));
-  if (silence.node.empty() || silence.rule == "zone") return rights.require(everything);
+  if (silence.node.empty() || ProblemRule(silence.rule) == "zone") return rights.require(everything);
   for (const std::string& node : silence.nodes)
     MESH_TRY_STATUS(rights.require(to_write(AclResource::Node, node)));
   return rights.require(to_write(AclResource::Node, silence.node));

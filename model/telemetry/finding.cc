@@ -4,10 +4,12 @@
 #include <cerrno>
 
 #include "base/text/message_decoder.h"
+#include "model/telemetry/checks.h"
 
 namespace mesh::model {
 
 MESH_ENUM_TABLE(FindingLevel, MESH_FINDING_LEVEL_VALUES)
+MESH_MESSAGE_TABLE(FindingSubject, MESH_FINDING_SUBJECT_FIELDS)
 MESH_MESSAGE_TABLE(Finding, MESH_FINDING_FIELDS)
 MESH_MESSAGE_TABLE(Diagnosis, MESH_DIAGNOSIS_FIELDS)
 
@@ -17,7 +19,7 @@ std::optional<Finding> descriptor_finding(const DescriptorFacts& facts) {
   const bool at_limit = facts.exhausted || facts.open + kFreeMin > facts.limit;
   if (!at_limit && facts.open < facts.limit - facts.limit / 10) return std::nullopt;
   const std::size_t wanted = std::max(2 * facts.limit, kPackagedLimit);
-  return Finding{at_limit ? FindingLevel::Error : FindingLevel::Warning, std::string(kDescriptorsCheck), "this host",
+  return Finding{at_limit ? FindingLevel::Error : FindingLevel::Warning, "descriptors", "this host",
                  fmt::format("{} file descriptors are open and the limit is {}{}", facts.open, facts.limit,
                              at_limit ? ": the daemon cannot accept connections or open files" : ""),
                  fmt::format("run 'prlimit --pid {0} --nofile={1}' now, and set LimitNOFILE={1} with 'systemctl edit {2}'; "
@@ -32,11 +34,11 @@ Finding disk_space_finding(std::string path, std::uint64_t available, std::uint6
           "free some disk space; on a full disk, writes and certificate renewals fail"};
 }
 
-Finding not_checked(std::string_view check, std::string where, std::string_view cause) {
-  return {FindingLevel::Warning, std::string(check), std::move(where), fmt::format("not checked: {}", cause), {}};
+Finding not_checked(CheckName check, std::string where, std::string_view cause) {
+  return {FindingLevel::Warning, check, std::move(where), fmt::format("not checked: {}", cause), {}};
 }
 
-Finding not_checked(std::string_view check, std::string where, const Error& why) {
+Finding not_checked(CheckName check, std::string where, const Error& why) {
   Finding finding = not_checked(check, std::move(where), why.message);
   if (why.errno_value == EMFILE) finding.cause = cause_name(ErrorCause::DescriptorLimit);
   return finding;

@@ -4,6 +4,7 @@
 #include "base/text/scan.h"
 #include "model/policy/authorize.h"
 #include "model/routing/route_chain.h"
+#include "model/telemetry/checks.h"
 #include "server/problems/denial_advice.h"
 #include "server/problems/problem_text.h"
 
@@ -20,13 +21,13 @@ constexpr ReasonSet kNoInstanceReasons{ReasonCode::NoHealthyInstance, ReasonCode
 // In `cause` and `advice`, {0} is the destination and {1} its callers.
 struct ReasonRule {
   ReasonSet reasons;
-  std::string_view rule;
+  model::ProblemRule rule;
   std::string_view cause;
   std::string_view changes;  // the kinds of change that can have this effect
   std::string_view advice;
 };
-constexpr ReasonRule reason_rule(ReasonSet reasons, const char* rule, const char* cause, const char* changes,
-                                 const char* advice = "") {
+constexpr ReasonRule reason_rule(ReasonSet reasons, model::ProblemRule rule, const char* cause,
+                                 const char* changes, const char* advice = "") {
   return {reasons, rule, cause, changes, advice};
 }
 constexpr ReasonRule kReasonRules[] = {
@@ -162,7 +163,7 @@ class SymptomDiagnosis {
     const auto [host, id] = split_instance(instance_.value);
     return fmt::format("instance {} on {}", id, host);
   }
-  void conclude(std::string_view rule, std::string cause) {
+  void conclude(model::ProblemRule rule, std::string cause) {
     problem_.rule = rule;
     problem_.cause = std::move(cause);
   }
@@ -179,7 +180,7 @@ class SymptomDiagnosis {
   void describe_symptom() {
     const CallTally& recent = symptom_.recent;
     problem_.id = "service " + service_;
-    problem_.kind = symptom_.kind == SymptomKind::Slow ? "slow" : "errors";
+    problem_.kind = symptom_.kind == SymptomKind::Slow ? model::ProblemKind("slow") : "errors";
     problem_.severity =
         symptom_.critical ? model::ProblemSeverity::Critical : model::ProblemSeverity::Warning;
     problem_.services = {problem_.service = service_};
@@ -257,13 +258,12 @@ class SymptomDiagnosis {
       checks += " data descriptors tasks dns";
     std::map<std::string_view, double> shares;
     for (const HostFinding& found : context_.input.findings) {
-      const std::string& check = found.finding.check;
+      const model::CheckName& check = found.finding.check;
       if (!is_among(check, checks) || (found.finding.level != model::FindingLevel::Error && check != "clock"))
         continue;
-      const bool either_end =
-          check == model::kMtuCheck || (!reason_.empty() && check != model::kResolverCheck);
+      const bool either_end = check == "mtu" || (!reason_.empty() && check != "dns");
       shares[check] += share_on_host(symptom_, found.node, either_end);
-      if (check == model::kServiceTlsCheck ? found.finding.where != service_ : shares[check] < 0.6) continue;
+      if (check == "service-tls" ? found.finding.where != service_ : shares[check] < 0.6) continue;
       return adopt(finding_problem(found));
     }
     return false;
@@ -472,7 +472,7 @@ class SymptomDiagnosis {
       const Factor found = factor(dimension);
       if (!found.stands_out && !(dimension == Zone && works_only_outside(found.value))) continue;
       dimension_ = enum_text(dimension);
-      problem_.rule = dimension_;
+      problem_.rule = model::ProblemRule(dimension_);
       if (dimension == Host) problem_.node = host_.value;
       if (dimension == Zone) problem_.id = "zone " + found.value;
       if (dimension == CallerHost) return "calls from host " + found.value;
@@ -637,9 +637,10 @@ class SymptomDiagnosis {
     problem_.since =
         std::max(problem_.since, event.time);  // a symptom is only timed to the start of its step
     const std::string change =
-        rolled_back ? fmt::format("the canary of {} started to receive these calls. It has been rolled back",
-                                  event.name)
-                    : fmt::format("{} {} was {}", instance ? "instance" : event.kind, event.name, action);
+        rolled_back
+            ? fmt::format("the canary of {} started to receive these calls. It has been rolled back",
+                          event.name)
+            : fmt::format("{} {} was {}", instance ? "instance" : event.kind.view(), event.name, action);
     problem_.cause += fmt::format(" This began just after {}.", change);
     if (rolled_back)
       problem_.actions = {advice_action("No action is needed: the canary no longer receives calls.")};

@@ -70,7 +70,8 @@ void blame_place(const std::string& id, Place& place, const std::map<std::string
   const std::string where = zone ? "in " + id : "on host " + *hosts.begin();
   for (const auto& entry : place.checks) {
     model::Problem& problem = entry.first->problem;
-    problem.id = id, problem.kind = "host", problem.rule = zone ? "zone" : "host", problem.service.clear();
+    problem.id = id, problem.kind = "host", problem.rule = zone ? model::ProblemRule("zone") : "host",
+    problem.service.clear();
     problem.title = "Health checks of several services fail " + where;
     problem.cause =
         fmt::format("Checks of {} services began to fail together {}{}{}.", services.size(), where,
@@ -329,7 +330,7 @@ model::Problem CheckWatch::describe(const Failing& failing, const model::Catalog
                     over ? ", which has since passed" : ""));
   }
   if (problem.id.empty()) problem.id = of_node ? "node " + node : "service " + check.service_name;
-  problem.kind = check.check_id == model::kSerfHealth ? "host" : "check";
+  problem.kind = check.check_id == model::kSerfHealth ? model::ProblemKind("host") : "check";
   problem.service = check.service_name;
   problem.named_nodes = {problem.node = node};
   problem.since = failing.problem.since;

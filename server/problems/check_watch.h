@@ -5,6 +5,7 @@
 #include "model/catalog/catalog.h"
 #include "model/cluster/member.h"
 #include "model/problems/problem.h"
+#include "model/problems/problem_names.h"
 
 namespace mesh::server {
 

@@ -123,7 +123,7 @@ class ClueSearch {
            symptom_.latest <= shift.latest + model::kTrafficStep * 3;
   }
 
-  model::Problem& add(Evidence evidence, WallTime since, std::string_view rule, const std::string& service,
+  model::Problem& add(Evidence evidence, WallTime since, model::ProblemRule rule, const std::string& service,
                       std::string cause, std::string advice = {}) {
     if (clues_.size() >= kClueSearchMax) clues_.erase(std::ranges::min_element(clues_, {}, &Clue::evidence));
     clues_.push_back({evidence, since,

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "model/problems/problem_names.h"
 #include "model/releases.h"
 #include "server/problems/problem_events.h"
 #include "server/state/agent_levels.h"

@@ -97,7 +97,7 @@ std::optional<model::Problem> join_token_problem(const JoinTokenUsage& usage,
   else if (token.expires_at <= now)
     cause = fmt::format("It expired at {}, so new hosts cannot join with it.",
                         whole_second_text(token.expires_at));
-  model::Problem problem = basic_problem("cluster/join-token/" + token.id, kJoinTokenRule,
+  model::Problem problem = basic_problem("cluster/join-token/" + token.id, "join-token",
                                          fmt::format("Join token {} {}", token.id, condition), cause);
   problem.kind = "cluster";
   if (rejected != nullptr) {

@@ -13,7 +13,6 @@
 
 namespace mesh::server {
 
-inline constexpr std::string_view kJoinTokenRule = "join-token";
 // Before the expiry, unless a quarter of the token's lifetime is shorter; and after its end.
 inline constexpr Duration kJoinTokenNotice = hours(7 * 24);
 inline constexpr Duration kJoinTokenIdleMax = hours(30 * 24);  // since its last join

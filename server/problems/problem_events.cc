@@ -4,6 +4,7 @@
 
 #include "base/text/scan.h"
 #include "model/plan/undo.h"
+#include "model/problems/problem_names.h"
 
 namespace mesh::server {
 namespace {
@@ -127,8 +128,10 @@ bool describe_address_change(const model::HistoryEntry& entry, model::ProblemEve
 std::optional<model::ProblemEvent> event_of_change(const model::HistoryEntry& entry) {
   auto subject = model::subject_of(entry);
   if (!subject.ok()) return std::nullopt;
-  const char* action = !entry.before ? "created" : entry.after ? "changed" : "deleted";
-  model::ProblemEvent event{entry.time, subject->kind, subject->name, action, subject->services, entry.node};
+  using model::EventAction;
+  const EventAction action = !entry.before ? "created" : entry.after ? EventAction("changed") : "deleted";
+  model::ProblemEvent event{
+      entry.time, model::EventKind(subject->kind), subject->name, action, subject->services, entry.node};
   event.change = entry.index;
   auto* describe = describe_config_change;
   if (entry.table_id == model::kTableIntentions) describe = describe_intention_change;

@@ -5,6 +5,7 @@
 #include "model/names.h"
 #include "model/policy/authorize.h"
 #include "model/problems/reverted_servers.h"
+#include "model/telemetry/checks.h"
 #include "server/problems/causes.h"
 #include "server/problems/problem_text.h"
 
@@ -75,7 +76,7 @@ std::string service_of_finding(const HostFinding& found, const model::Catalog& c
     return std::string();
   };
   if (found.finding.check == "services") return service_of(where);
-  if (found.finding.check == model::kFirewallCheck) return named_service(where);
+  if (found.finding.check == "firewall") return named_service(where);
   // For example, "tcp 0.0.0.0:443 (ingress of edge)". A direct port has an instance's ID instead of a name.
   const std::size_t of = where.rfind(" of ");
   if (!is_among(found.finding.check, "ports ingress") || of == std::string::npos || !where.ends_with(')'))
@@ -181,7 +182,7 @@ model::Problem finding_problem(const HostFinding& found) {
   const auto& [node, finding, since] = found;
   const bool specific = is_among(finding.check, "services protocol gateways peering service-tls");
   model::Problem problem =
-      basic_problem("finding " + finding.check + (specific ? " " + finding.where : ""), "finding",
+      basic_problem("finding " + finding.check.text() + (specific ? " " + finding.where : ""), "finding",
                     fmt::format("Doctor's {} check fails on {}", finding.check, node),
                     fmt::format("On {}, doctor's {} check reports: {}{}{}", node, finding.check,
                                 finding.where, finding.where.empty() ? "" : ": ", finding.what),
@@ -191,9 +192,9 @@ model::Problem finding_problem(const HostFinding& found) {
   problem.since = since;
   problem.named_nodes = problem.named_agents = {problem.node = node};
   problem.actions.push_back(doctor_action(node));
-  if (finding.check == model::kRevertedCheck) {
+  if (finding.check == "reverted") {
     problem.kind = "cluster";
-    problem.rule = model::kRevertedRule;
+    problem.rule = "reverted-servers";
     problem.title = fmt::format("{}, as reported by {}", model::kRevertedTitle, node);
   }
   return problem;

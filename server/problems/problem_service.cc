@@ -251,7 +251,8 @@ void ProblemService::evaluate() {
 
 void ProblemService::update_gauges() {
   if (parts_.metrics == nullptr) return;
-  const auto ending = std::ranges::count(current_->problems, kJoinTokenRule, &model::Problem::rule);
+  const auto ending =
+      std::ranges::count(current_->problems, model::ProblemRule("join-token"), &model::Problem::rule);
   ending_tokens_.set(parts_.host.is_leader() ? static_cast<double>(ending) : 0);
   if (!parts_.host.is_leader()) {
     for (const Gauge& gauge : std::exchange(gauges_, {})) gauge.set(0);  // until the series expires
@@ -264,7 +265,7 @@ void ProblemService::update_gauges() {
         if (gauges_.size() == position)
           gauges_.push_back((silenced ? silenced_family_ : gauge_family_).with({enum_text(severity), kind}));
         const auto matches = [&](const model::Problem& problem) {
-          return problem.severity == severity && problem.kind == kind &&
+          return problem.severity == severity && problem.kind.view() == kind &&
                  (!silenced || silence_mark(parts_.state().silences(), problem, parts_.clock.now()));
         };
         gauges_[position++].set(static_cast<double>(std::ranges::count_if(current_->problems, matches)));

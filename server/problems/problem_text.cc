@@ -48,6 +48,10 @@ void add_name(std::vector<std::string>& names, std::string_view value) {
   if (!value.empty() && std::ranges::find(names, value) == names.end()) names.emplace_back(value);
 }
 
+void add_name(std::vector<model::EventKind>& kinds, model::EventKind kind) {
+  if (std::ranges::count(kinds, kind) == 0) kinds.push_back(kind);
+}
+
 std::string name_list(std::span<const std::string> names) {
   std::string text;
   for (std::size_t i = 0; i < std::min(names.size(), kNamesShown); ++i) {
@@ -92,7 +96,7 @@ model::ProblemAction probe_action(const std::string& source, const std::string& 
   return {"command", probe.text, fmt::format("{} --node {} --timeout 45s", command, shell_word(node))};
 }
 
-model::Problem basic_problem(std::string id, std::string_view rule, std::string title, std::string cause,
+model::Problem basic_problem(std::string id, model::ProblemRule rule, std::string title, std::string cause,
                              std::string advice) {
   model::Problem problem{.id = std::move(id), .title = std::move(title), .cause = std::move(cause)};
   problem.rule = rule;
@@ -124,7 +128,7 @@ void merge_names(model::Problem& into, const model::Problem& other) {
   append_items(into.named_nodes, other.named_nodes);
   append_items(into.named_agents, other.named_agents);
   into.named_nodes.push_back(other.node);
-  for (const std::string& kind : other.named_kinds) add_name(into.named_kinds, kind);
+  for (const model::EventKind& kind : other.named_kinds) add_name(into.named_kinds, kind);
 }
 
 void trim_problem(model::Problem& problem) {

@@ -6,12 +6,13 @@
 #include <algorithm>
 #include <span>
 
-#include "model/problems/problem.h"
+#include "model/problems/problem_names.h"
 
 namespace mesh::server {
 
 // Appends `value` unless it is empty or already there.
 void add_name(std::vector<std::string>& names, std::string_view value);
+void add_name(std::vector<model::EventKind>& kinds, model::EventKind kind);
 // "a", "a and b", or "a, b, c and 4 more".
 [[nodiscard]] std::string name_list(std::span<const std::string> names);
 
@@ -30,7 +31,7 @@ void add_name(std::vector<std::string>& names, std::string_view value);
                                                 std::string_view node = {});
 
 // A warning, with one action unless `advice` is empty.
-[[nodiscard]] model::Problem basic_problem(std::string id, std::string_view rule, std::string title,
+[[nodiscard]] model::Problem basic_problem(std::string id, model::ProblemRule rule, std::string title,
                                            std::string cause, std::string advice = {});
 // Removes the digits that the finder's single-precision counts cannot support.
 [[nodiscard]] double rounded_figure(double value);

@@ -46,7 +46,7 @@ bool shows_change_kind(model::Rights& rights, const model::Problem& problem, std
 
 bool shows_details(model::Rights& rights, const model::Problem& problem) {
   if (problem.rule == "acl-capacity") return rights.shows(model::to_read(model::AclResource::Acl));
-  if (problem.rule == kJoinTokenRule)  // the rule of /v1/mesh/join-tokens
+  if (problem.rule == "join-token")  // the rule of /v1/mesh/join-tokens
     return rights.shows(model::by_rule(model::to_write(model::AclResource::Acl)));
   if (problem.rule == "reaping-paused")  // it counts all hosts
     return rights.shows({model::AclResource::Node, model::AclAccess::Read, {}, model::Need::Of::All});
@@ -88,7 +88,7 @@ std::optional<model::Problem> reduced_problem(model::Rights& rights, const model
   if (node && is_among(problem.rule, "agent-down server-down")) {
     reduced.node = problem.node;
     reduced.title = fmt::format("Host {} is down", problem.node);
-  } else if (problem.rule == kJoinTokenRule && rights.shows(model::to_read(model::AclResource::Acl))) {
+  } else if (problem.rule == "join-token" && rights.shows(model::to_read(model::AclResource::Acl))) {
     reduced.title = "A join token needs to be replaced";
     reduced.actions = {advice_action("Run 'meshctl problems' as root on a server, or with acl:write.")};
   } else if (reduced.services.empty()) {
@@ -106,7 +106,7 @@ std::optional<model::Problem> reduced_problem(model::Rights& rights, const model
   reduced.denial = problem.denial;
   reduced.rule = "hidden";
   reduced.cause = "The details involve services, hosts or changes that this token cannot read.";
-  if (problem.rule == kJoinTokenRule)
+  if (problem.rule == "join-token")
     reduced.cause = "It will soon admit no new hosts, or already admits none.";
   return reduced;
 }

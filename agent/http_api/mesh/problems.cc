@@ -4,6 +4,7 @@
 #include "agent/http_api/routes.h"
 #include "base/clock.h"
 #include "model/problems/problem_list.h"
+#include "model/problems/problem_names.h"
 #include "model/problems/reverted_servers.h"
 
 namespace mesh::agent {
@@ -48,7 +49,7 @@ model::ProblemList reverted_problem_list(const Error& why, WallTime since) {
   problem.id = model::kRevertedProblemId;
   problem.severity = model::ProblemSeverity::Critical;
   problem.kind = "cluster";
-  problem.rule = model::kRevertedRule;
+  problem.rule = "reverted-servers";
   problem.title = model::kRevertedTitle;
   problem.cause =
       "Changes made after that copy are lost. This host enforces its old intentions and gets no changes.";

@@ -4,6 +4,7 @@
 #include "agent/http_api/v1/bodies.h"
 #include "model/acl/permit.h"
 #include "model/problems/problem_list.h"
+#include "model/problems/problem_names.h"
 
 namespace mesh::agent {
 namespace {

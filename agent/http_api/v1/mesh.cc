@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/text/time_text.h"
 #include "model/acl/visible_traffic.h"
+#include "model/telemetry/checks.h"
 #include "model/telemetry/flow_verdict.h"
 #include "model/routing/http_match.h"
 #include "model/config/join_source.h"
@@ -69,10 +70,10 @@ std::string service_named(const Call& call, std::string_view parameter) {
 
 // The other findings describe the host and other services.
 void keep_route_findings(const model::Rights& rights, std::vector<model::Finding>& findings) {
-  const auto route = std::ranges::find(findings, "routes", &model::Finding::check);
+  const auto route = std::ranges::find(findings, model::CheckName("routes"), &model::Finding::check);
   if (route == findings.end()) return findings.clear();
   std::erase_if(findings, [&rights, where = route->where](const model::Finding& step) {
-    if (step.check == model::kResponseCheck) return !rights.allows(model::intentions_to(step.where, model::AclAccess::Read));
+    if (step.check == "response") return !rights.allows(model::intentions_to(step.where, model::AclAccess::Read));
     return step.where != where || (step.check != "routes" && where.find(' ') == std::string::npos);
   });
 }

@@ -5,6 +5,7 @@
 #include "agent/proxy/login/cookies.h"
 #include "base/clock.h"
 #include "base/telemetry/log.h"
+#include "model/telemetry/checks.h"
 #include "net/loop/timer.h"
 #include "net/oidc/fetch.h"
 #include "net/oidc/requests.h"

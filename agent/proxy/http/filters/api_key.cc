@@ -1,6 +1,7 @@
 // A gateway route's API key: identifies the consumer and names it to the application.
 #include "agent/proxy/auth/tokens.h"
 #include "agent/proxy/http/filters/filter.h"
+#include "model/telemetry/checks.h"
 
 namespace mesh::proxy {
 namespace {

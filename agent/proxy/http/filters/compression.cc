@@ -5,6 +5,7 @@
 #include "agent/proxy/http/call/http_call.h"
 #include "agent/proxy/worker_context.h"
 #include "base/clock.h"
+#include "model/telemetry/checks.h"
 #include "net/http/gzip.h"
 #include "net/http/headers.h"
 

@@ -8,6 +8,7 @@
 #include "agent/proxy/http/filters/filter.h"
 #include "agent/proxy/worker_context.h"
 #include "base/telemetry/log.h"
+#include "model/telemetry/checks.h"
 #include "net/loop/callback_scope.h"
 #include "net/loop/work_queue.h"
 

@@ -2,6 +2,7 @@
 #include <fmt/ranges.h>
 
 #include "agent/proxy/http/filters/filter.h"
+#include "model/telemetry/checks.h"
 
 namespace mesh::proxy {
 

@@ -6,6 +6,7 @@
 #include "agent/proxy/http/call/http_call.h"
 #include "agent/proxy/worker_context.h"
 #include "base/text/time_text.h"
+#include "model/telemetry/checks.h"
 
 namespace mesh::proxy {
 namespace {

@@ -10,6 +10,7 @@
 #include "agent/proxy/worker_context.h"
 #include "base/clock.h"
 #include "model/policy/login_routes.h"
+#include "model/telemetry/checks.h"
 #include "net/crypto/crypto.h"
 #include "net/loop/callback_scope.h"
 

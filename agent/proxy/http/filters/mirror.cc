@@ -2,6 +2,7 @@
 #include "agent/proxy/http/http_calls.h"
 #include "agent/proxy/worker_context.h"
 #include "model/routing/route_text.h"
+#include "model/telemetry/checks.h"
 
 namespace mesh::proxy {
 namespace {

@@ -1,5 +1,6 @@
 // A route's or service's limit on request bodies.
 #include "agent/proxy/http/call/http_call.h"
+#include "model/telemetry/checks.h"
 #include "net/http/headers.h"
 #include "net/rpc/rpc_grpc.h"
 

@@ -10,6 +10,7 @@
 #include "base/rng.h"
 #include "model/openapi/contract.h"
 #include "model/openapi/import.h"
+#include "model/telemetry/checks.h"
 #include "net/http/headers.h"
 #include "net/http1/parser.h"
 #include "tests/unit/agent/proxy/http/http_site.h"

@@ -1,6 +1,7 @@
 // What meshctl explain says, as text: one line a step.
 #include "agent/proxy/explain.h"
 
+#include "model/telemetry/checks.h"
 #include "tests/test.h"
 #include "tests/unit/agent/proxy/tables.h"
 
@@ -128,7 +129,7 @@ TEST_CASE("a request without a Host gets the listener's only exact name") {
   const auto about_host = [](const std::vector<std::string>& hosts) {
     std::string last;
     for (const model::Finding& step : explain(gateway_site(hosts), {"edge", "edge:443", "GET", "/"}).findings)
-      if (step.check == model::kListenerCheck) last = step.what;
+      if (step.check == "listener") last = step.what;
     return last;
   };
   EXPECT_EQ(about_host({"a.test", "*.b.test"}), "assuming Host: a.test");

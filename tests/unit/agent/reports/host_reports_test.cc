@@ -1,5 +1,6 @@
 #include "agent/reports/host_reports.h"
 
+#include "model/telemetry/checks.h"
 #include "tests/test.h"
 
 namespace mesh::agent::host_reports_test {

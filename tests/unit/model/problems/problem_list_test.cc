@@ -1,6 +1,8 @@
 #include "model/problems/problem_list.h"
 
 #include "model/catalog/health_summary.h"
+#include "model/problems/problem_names.h"
+#include "model/telemetry/checks.h"
 #include "tests/test.h"
 
 namespace mesh::model::problem_list_test {

@@ -3,6 +3,7 @@
 #include "base/text/message_decoder.h"
 #include "model/acl/rights.h"
 #include "model/rpc/protocol.h"
+#include "model/telemetry/checks.h"
 #include "model/telemetry/finding.h"
 #include "tests/test.h"
 

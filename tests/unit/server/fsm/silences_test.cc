@@ -1,6 +1,7 @@
 #include "server/problems/silences.h"
 
 #include "model/acl/permit.h"
+#include "model/problems/problem_names.h"
 #include "tests/test.h"
 #include "tests/unit/server/command_maker.h"
 
@@ -135,7 +136,8 @@ TEST_CASE("only the owner of the service or hosts, or an operator, manages and s
 
 TEST_CASE("the silence of a failing check ends when it fails on another host") {
   Problem check = slow_reports();
-  check.kind = check.rule = "check";
+  check.kind = "check";
+  check.rule = "check";
   check.named_nodes = {check.node = "a"};
   const model::ProblemSilence silenced = model::silence_of(check);
   EXPECT(covers(silenced, check));

@@ -1,4 +1,5 @@
 // Which of the changes around a symptom is named as its cause.
+#include "model/telemetry/checks.h"
 #include "tests/unit/server/problems/simulated_mesh.h"
 
 namespace mesh::server::problem_finder_test {

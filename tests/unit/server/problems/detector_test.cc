@@ -2,6 +2,7 @@
 #include <numeric>
 
 #include "base/rng.h"
+#include "model/telemetry/checks.h"
 #include "tests/unit/server/problems/simulated_mesh.h"
 
 namespace mesh::server::problem_finder_test {
@@ -337,7 +338,7 @@ TEST_CASE("detector: missing reports are neither stopped calls nor a recovery") 
   }
   // One host that never reports does not hide the state of all pairs permanently.
   for (int i = 0; i < 4; ++i) mesh.step_of({});
-  EXPECT_EQ(std::ranges::count(mesh.problems, "no-traffic", &model::Problem::rule), 1);
+  EXPECT_EQ(std::ranges::count(mesh.problems, model::ProblemRule("no-traffic"), &model::Problem::rule), 1);
 }
 
 TEST_CASE("detector: requests that hang without a timeout are a problem") {

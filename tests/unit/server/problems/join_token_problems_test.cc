@@ -112,7 +112,7 @@ TEST_CASE("only those who may list join tokens see which one ends") {
     model::Rights rights = model::Rights::of_rules({{resource, access, ""}});
     return visible_problems(pool.problems(), rights);
   };
-  EXPECT_EQ(seen_with(model::AclResource::Acl, model::AclAccess::Write).at(0).rule, kJoinTokenRule);
+  EXPECT_EQ(seen_with(model::AclResource::Acl, model::AclAccess::Write).at(0).rule, "join-token");
   EXPECT(seen_with(model::AclResource::Operator, model::AclAccess::Write).empty());
   const model::Problem reduced = seen_with(model::AclResource::Acl, model::AclAccess::Read).at(0);
   EXPECT_EQ(reduced.title, "A join token needs to be replaced");

@@ -1,5 +1,6 @@
 #include "server/problems/problem_finder.h"
 
+#include "model/telemetry/checks.h"
 #include "server/problems/causes.h"
 #include "server/problems/problem_text.h"
 #include "tests/unit/server/problems/simulated_mesh.h"

@@ -1,3 +1,4 @@
+#include "model/problems/problem_names.h"
 #include "server/problems/cluster_problems.h"
 #include "server/problems/problem_events.h"
 #include "server/problems/problem_finder.h"
@@ -55,7 +56,7 @@ TEST_CASE("a change of a check's status is an event") {
   applier.run(body);
   applier.run(model::CheckUpdateCommand{"n", "c", model::CheckStatus::Passing, "fine"});
   const auto events = recent_changes(applier.state().catalog(), applier.state().history(), WallTime());
-  REQUIRE_EQ(std::ranges::count(events, "check", &model::ProblemEvent::kind), 1);
+  REQUIRE_EQ(std::ranges::count(events, model::EventKind("check"), &model::ProblemEvent::kind), 1);
   EXPECT_EQ(events.back().summary, "Check c on n changed from critical to passing.");
 }
 
@@ -72,7 +73,7 @@ TEST_CASE("a node's new address is an event, and its other changes are not") {
     applier.run(body);
   }
   const auto events = recent_changes(applier.state().catalog(), applier.state().history(), WallTime());
-  REQUIRE_EQ(std::ranges::count(events, "node", &model::ProblemEvent::kind), 1);
+  REQUIRE_EQ(std::ranges::count(events, model::EventKind("node"), &model::ProblemEvent::kind), 1);
   EXPECT_EQ(events.back().summary, "Host n changed its address from 10.0.0.1 to 10.0.0.2.");
   EXPECT_EQ(events.back().node, "n");
 }

@@ -4,6 +4,8 @@
 #include <fmt/format.h>
 
 #include "model/catalog/health_summary.h"
+#include "model/problems/problem_names.h"
+#include "model/telemetry/checks.h"
 #include "server/problems/problem_finder.h"
 #include "server/problems/symptom.h"
 #include "tests/test.h"
@@ -191,7 +193,7 @@ class Mesh {
   void change(std::string kind, std::string name, std::vector<std::string> services) {
     model::ProblemEvent& event = events.emplace_back();
     event.time = now + seconds(2);
-    event.kind = std::move(kind);
+    event.kind = model::EventKind(kind);
     event.name = std::move(name);
     event.action = "changed";
     event.services = std::move(services);

@@ -3,6 +3,7 @@
 
 #include "agent/proxy/explain.h"
 #include "agent/proxy/http/local_response.h"
+#include "model/telemetry/checks.h"
 #include "tests/unit/agent/proxy/by_hand.h"
 #include "tests/unit/agent/proxy/http/http_site.h"
 
