@@ -9,6 +9,7 @@
 #include "cli/invocation.h"
 #include "cli/live_screen.h"
 #include "cli/output.h"
+#include "cli/problems/measurement_text.h"
 #include "model/releases.h"
 #include "model/telemetry/tax.h"
 #include "model/telemetry/traffic.h"
@@ -35,12 +36,17 @@ std::string error_share_text(const model::PairTraffic& row) {
 std::string terminal_traffic_text(std::vector<model::PairTraffic> pairs) {
   const auto errors_per_second = [](const model::PairTraffic& row) { return row.calls * row.errors; };
   std::ranges::stable_sort(pairs, std::greater<>(), errors_per_second);
-  Table table({"SOURCE", "DESTINATION", "DIRECTION", "CALLS/S", "ERRORS", "REFUSED", "FAILED", "MEDIAN", "P99", "CONN/S", "REQ/S", "SENT/S", "RECEIVED/S"});
-  table.allow_hiding({"RECEIVED/S", "SENT/S", "REQ/S", "CONN/S", "FAILED", "REFUSED", "MEDIAN", "DIRECTION"});
+  Table table({"SOURCE", "DESTINATION", "DIRECTION", "CALLS/S", "ERRORS", "REFUSED", "FAILED", "MEDIAN", "P99", "MEAN", "TURNS/S", "ERROR-REPLIES",
+               "CONN/S", "REQ/S", "SENT/S", "RECEIVED/S"});
+  std::vector<std::string> hideable{"RECEIVED/S", "SENT/S", "REQ/S", "CONN/S", "FAILED", "REFUSED", "MEDIAN", "TURNS/S", "DIRECTION"};
+  const bool has_replies = std::ranges::any_of(pairs, [](const model::PairTraffic& row) { return row.error_replies.has_value(); });
+  hideable.insert(has_replies ? hideable.end() : hideable.begin(), "ERROR-REPLIES");
+  table.allow_hiding(std::move(hideable));
   for (const model::PairTraffic& row : std::span(pairs).first(std::min(pairs.size(), kRowsShown))) {
     const Tone tone = row.errors > 0 ? Tone::Bad : Tone::Plain;
     table.add({row.source, row.destination, row.direction, rate(row.calls), error_share_text(row), percent(row.refused), percent(row.failed),
-               time_text(row.median), time_text(row.p99), rate(row.connections), rate(row.requests), rate(row.sent), rate(row.received)},
+               time_text(row.median), time_text(row.p99), measured_time_cell(row.mean), rate(row.turns), measured_share_cell(row.error_replies),
+               rate(row.connections), rate(row.requests), rate(row.sent), rate(row.received)},
               {Tone::Plain, Tone::Plain, Tone::Plain, Tone::Plain, tone});
   }
   if (pairs.size() <= kRowsShown) return table.text();
@@ -49,13 +55,15 @@ std::string terminal_traffic_text(std::vector<model::PairTraffic> pairs) {
 
 std::string text_of(const model::Traffic& traffic) {
   if (terminal().interactive) return terminal_traffic_text(traffic.pairs);
-  Table table({"SOURCE", "DESTINATION", "DIRECTION", "CONN/S", "REFUSED", "REQ/S", "FAILED", "MEDIAN", "P99", "SENT/S", "RECEIVED/S"});
+  Table table({"SOURCE", "DESTINATION", "DIRECTION", "CONN/S", "REFUSED", "REQ/S", "FAILED", "MEDIAN", "P99", "SENT/S", "RECEIVED/S", "MEAN", "TURNS/S",
+               "ERROR-REPLIES"});
   for (std::size_t i = 0; i < std::min(traffic.pairs.size(), kRowsShown); ++i) {
     const model::PairTraffic& row = traffic.pairs[i];
     // This table has no ERRORS column, and a failed call need not be a connection or a request.
     const double failed = row.refused == 0 ? std::max(row.failed, row.errors) : row.failed;
     table.add({row.source, row.destination, row.direction, rate(row.connections), percent(row.refused), rate(row.requests), percent(failed),
-               time_text(row.median), time_text(row.p99), rate(row.sent), rate(row.received)});
+               time_text(row.median), time_text(row.p99), rate(row.sent), rate(row.received), measured_time_cell(row.mean), rate(row.turns),
+               measured_share_cell(row.error_replies)});
   }
   std::string out = table.text();
   if (traffic.pairs.size() > kRowsShown) out += fmt::format("the busiest {} of {}; --json has all\n", kRowsShown, traffic.pairs.size());
@@ -131,7 +139,7 @@ Status show_mesh_traffic(Invocation& run) {
   model::Traffic traffic;
   for (const model::TrafficRates& row : history.pairs)
     traffic.pairs.push_back({"outbound", row.source, row.destination, row.connections, row.refused, row.requests,
-                             row.failed, row.median, row.p99, row.sent, row.received, row.calls, row.errors});
+                             row.failed, row.median, row.p99, row.sent, row.received, row.calls, row.errors, row.mean, row.turns, row.error_replies});
   if (traffic.pairs.empty() && !run.json() && terminal().interactive) {
     MESH_TRY(client, run.client());
     const char* cause = has_unreported_hosts(*client) ? " Hosts report it only with http_config.remote_diagnostics." : "";
@@ -195,6 +203,8 @@ std::vector<Command> top_commands() {
                       "HTTP requests with no response or a server error. In piped output it includes other failed calls,\n"
                       "such as a second with dropped datagrams. Outbound traffic comes from this host's\n"
                       "applications, and inbound traffic from other hosts.\n\n"
+                      "MEAN is the response time of a request or a TCP turn, such as a database query. ERROR-REPLIES is\n"
+                      "the share of Redis or PostgreSQL replies that report an error. n/a means not measured.\n\n"
                       "On a terminal, the table refreshes until Ctrl-C and lists the pairs with the most errors first.\n"
                       "It adds CALLS/S and ERRORS, the share of calls that failed or that the mesh rejected.",
            .flags = {{.name = "for", .value = "TIME", .help = "sampling interval (default: 2s), or past period with --all (default: 1m)"},

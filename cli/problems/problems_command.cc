@@ -7,6 +7,7 @@
 #include "cli/hints.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "cli/problems/measurement_text.h"
 #include "cli/problems/silence_commands.h"
 #include "cli/terminal.h"
 #include "model/problems/problem.h"
@@ -61,7 +62,8 @@ std::string problem_text(const model::Problem& problem, WallTime now) {
     if (!action.command.empty()) actions.push_back("  " + paint(Tone::Strong, printable(action.command)));
   }
   const bool critical = problem.severity == model::ProblemSeverity::Critical;
-  std::vector<std::string> silence;
+  std::vector<std::string> place, silence;
+  if (std::string text = problem_place_text(problem); !text.empty()) place.push_back(std::move(text));
   if (problem.silence)
     silence.push_back(fmt::format("until {}: {}",
                                   format_time(std::chrono::floor<seconds>(problem.silence->until)),
@@ -69,10 +71,12 @@ std::string problem_text(const model::Problem& problem, WallTime now) {
   return fmt::format("{}{} {}\n", critical ? paint(Tone::Bad, "CRITICAL") : paint(Tone::Warning, "WARNING"),
                      problem.silence ? " (silenced)" : "", paint(Tone::Strong, printable(problem.title))) +
          problem_section("Since", {problem_start_text(problem.since, now)}) +
-         problem_section("Cause", {printable(problem.cause)}) + problem_section("Common", common) +
-         problem_section("Evidence", evidence) + problem_section("Callers", callers) +
-         problem_section("Changes", changes) + problem_section("Next", actions) +
-         problem_section("Silenced", silence) + problem_section("ID", {printable(problem.id)});
+         problem_section("Cause", {printable(problem.cause)}) +
+         problem_section("Path", problem_path_lines(problem)) + problem_section("Where", place) +
+         problem_section("Common", common) + problem_section("Evidence", evidence) +
+         problem_section("Callers", callers) + problem_section("Changes", changes) +
+         problem_section("Next", actions) + problem_section("Silenced", silence) +
+         problem_section("ID", {printable(problem.id)});
 }
 
 // Why the list may be incomplete.
@@ -132,7 +136,8 @@ std::vector<Command> problems_commands() {
       {.path = "problems",
        .summary = "Show what is broken in the mesh and why, worst first",
        .details = "Merges failing or slow calls, failing checks and the hosts' doctor findings into\n"
-                  "one entry per cause, with the evidence and the next action.\n\n"
+                  "one entry per cause, with the evidence and the next action. Path leads from the harmed\n"
+                  "caller to the cause, with each hop's mean time and other figures, now and before.\n\n"
                   "Exits with 1 if a problem is critical, and with 0 if there are only warnings.",
        .arguments = {{.name = "SERVICE", .help = "only problems that affect this service", .optional = true}},
        .flags = {watch_flag()},

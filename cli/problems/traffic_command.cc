@@ -7,6 +7,7 @@
 #include "cli/hints.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "cli/problems/measurement_text.h"
 #include "model/telemetry/traffic_history.h"
 
 namespace mesh::cli {
@@ -25,22 +26,28 @@ std::string traffic_latency_cell(double latency) {
   return latency == 0 ? "-" : fmt::format("{:.1f}ms", 1000 * latency);
 }
 
+// Programs parse the released columns, so new ones come last.
 std::string traffic_pairs_text(const model::TrafficHistory& history) {
-  Table table({"SOURCE", "DESTINATION", "CALLS/S", "ERRORS", "MEDIAN", "P99"});
+  Table table(
+      {"SOURCE", "DESTINATION", "CALLS/S", "ERRORS", "MEDIAN", "P99", "MEAN", "TURNS/S", "ERROR-REPLIES"});
+  table.allow_hiding({"MEDIAN", "TURNS/S"});
   for (const model::TrafficRates& row : history.pairs)
     table.add({row.source, row.destination, traffic_rate_cell(row.calls),
                traffic_error_cell(row.calls, row.errors), traffic_latency_cell(row.median),
-               traffic_latency_cell(row.p99)});
+               traffic_latency_cell(row.p99), measured_time_cell(row.mean),
+               row.turns == 0 ? "-" : traffic_rate_cell(row.turns), measured_share_cell(row.error_replies)});
   return table.text();
 }
 
 std::string traffic_groups_text(const model::TrafficHistory& history, std::string heading) {
   for (char& c : heading)
     if (c >= 'a' && c <= 'z') c = static_cast<char>(c - 'a' + 'A');
-  std::vector<std::string> heads{heading, "CALLS/S", "ERRORS", "RETRIED/S", "MEDIAN", "P99"};
-  if (std::ranges::any_of(history.groups, [](const auto& row) { return row.client_errors > 0; }))
-    heads.emplace_back("4XX");  // last, because programs parse the released columns
+  const bool by_host = heading.ends_with("HOST");
+  std::vector<std::string> heads{heading, "CALLS/S", "ERRORS", "RETRIED/S",    "MEDIAN",
+                                 "P99",   "4XX",     "MEAN",   "ERROR-REPLIES"};
+  if (by_host) heads.emplace_back("ROUND-TRIP");
   Table table(heads);
+  table.allow_hiding({"MEDIAN", "RETRIED/S", "4XX"});
   for (const model::TrafficGroup& row : history.groups) {
     std::vector<std::string> cells{row.name,
                                    traffic_rate_cell(row.calls),
@@ -48,8 +55,10 @@ std::string traffic_groups_text(const model::TrafficHistory& history, std::strin
                                    traffic_rate_cell(row.retried),
                                    traffic_latency_cell(row.median),
                                    traffic_latency_cell(row.p99),
-                                   traffic_error_cell(row.calls, row.client_errors)};
-    cells.resize(heads.size());
+                                   traffic_error_cell(row.calls, row.client_errors),
+                                   measured_time_cell(row.mean),
+                                   measured_share_cell(row.error_replies)};
+    if (by_host) cells.push_back(measured_time_cell(row.round_trip));
     table.add(std::move(cells));
   }
   return table.text();
@@ -101,8 +110,11 @@ std::vector<Command> traffic_commands() {
            .summary = "Show rates, errors and latency across the mesh",
            .details = "A call is an HTTP or gRPC request, or a TCP connection that does not carry HTTP.\n"
                       "ERRORS is the share of calls that failed or that the mesh rejected. RETRIED/S\n"
-                      "counts failed attempts that were repeated. 4XX appears with --by if applications\n"
-                      "returned client errors, which are not in ERRORS. The servers store a day of history.",
+                      "counts failed attempts that were repeated. 4XX is the share of applications' client\n"
+                      "errors, which are not in ERRORS. The servers store a day of history.\n\n"
+                      "MEAN is the response time of a request or a TCP turn, such as a database query.\n"
+                      "ERROR-REPLIES is the share of Redis or PostgreSQL replies that report an error.\n"
+                      "ROUND-TRIP, by host or caller-host, is the network's part. n/a means not measured.",
            .arguments = {{.name = "SERVICE", .help = "only calls to this service", .optional = true}},
            .flags = {{.name = "by",
                       .value = "DIMENSION",
@@ -112,7 +124,8 @@ std::vector<Command> traffic_commands() {
                      {.name = "source", .value = "NAME", .help = "only calls from this service"},
                      {.name = "since", .value = "TIME", .help = "period, from 10s to 24h (default: 5m)"}},
            .examples = {{"meshctl traffic", "list the service pairs, busiest first"},
-                        {"meshctl traffic api --by instance", "find the failing instance of api"}},
+                        {"meshctl traffic api --by instance", "find the failing instance of api"},
+                        {"meshctl traffic db --by host", "tell a slow database from a slow network"}},
            .run = show_traffic_history}};
 }
 

@@ -32,6 +32,7 @@ void add_gateway_series(std::map<PairKey, FlowSums>& pairs, const MetricSeries& 
   if (name == "request_seconds_bucket") sums.took[number_of(series.label("le"))] += value;
   if (name == "sent_bytes_total") sums.counts[TrafficColumn::Sent] += value;
   if (name == "received_bytes_total") sums.counts[TrafficColumn::Received] += value;
+  if (name == "request_seconds_sum" || name == "request_seconds_count") count_traffic(sums.counts, series.name, {}, value);
   if (name != "requests_total") return;
   const std::string result = series.label("result");
   count_traffic(sums.counts, "meshd_proxy_calls_total", result, value);
@@ -54,7 +55,7 @@ void add(std::map<PairKey, FlowSums>& pairs, const MetricSeries& series, double 
   FlowSums& sums = pairs[{series.label("direction"), series.label("source"), series.label("destination")}];
   if (name == "calls_total" && series.label("result") == enum_text(CallResult::Failed)) sums.failed_calls += value;
   if (name == "http_request_seconds_bucket") sums.took[number_of(series.label("le"))] += value;
-  else count_traffic(sums.counts, series.name, series.label(name == "closed_total" ? "reason" : name == "calls_total" ? "result" : "code"), value);
+  else count_traffic(sums.counts, series.name, series.label(name == "closed_total" ? "reason" : name == "calls_total" || name == "replies_total" ? "result" : "code"), value);
 }
 
 // Statuses miss the requests that a client gave up on or whose response broke off. Failed calls include those, but
@@ -79,12 +80,13 @@ Traffic traffic_between(std::string_view before, std::string_view after, Duratio
     if (!counts_calls) complete_counts(sums.counts);
     count_all_failed_requests(sums);
     const TrafficRates rates = traffic_rates(sums.counts, apart);
-    if (rates.connections <= 0 && rates.requests <= 0 && rates.calls <= 0 && rates.sent + rates.received <= 0) continue;
+    if (rates.connections <= 0 && rates.requests <= 0 && rates.calls <= 0 && rates.turns <= 0 && rates.sent + rates.received <= 0) continue;
     const auto& [direction, source, destination] = pair;
     out.pairs.push_back({direction, source, destination, rates.connections, rates.refused, rates.requests, rates.failed,
-                         quantile(sums.took, 0.5), quantile(sums.took, 0.99), rates.sent, rates.received, rates.calls, rates.errors});
+                         quantile(sums.took, 0.5), quantile(sums.took, 0.99), rates.sent, rates.received, rates.calls, rates.errors,
+                         rates.mean, rates.turns, rates.error_replies});
   }
-  const auto rank = [](const PairTraffic& row) { return std::tuple(row.requests + row.connections, row.sent + row.received); };
+  const auto rank = [](const PairTraffic& row) { return std::tuple(row.requests + row.connections + row.turns, row.sent + row.received); };
   std::stable_sort(out.pairs.begin(), out.pairs.end(), [&](const PairTraffic& a, const PairTraffic& b) { return rank(a) > rank(b); });
   return out;
 }

@@ -54,7 +54,7 @@ std::vector<TrafficRates> busiest_first(const CountsByPair& totals, Duration per
     std::tie(row.source, row.destination) = pair;
   }
   std::ranges::stable_sort(rows, std::greater(), [](const TrafficRates& row) {
-    return std::pair(row.requests + row.connections, row.sent + row.received);
+    return std::pair(row.requests + row.connections + row.turns, row.sent + row.received);
   });
   return rows;
 }
@@ -132,13 +132,22 @@ void TrafficAggregator::add_slices(const PairCounts& pair, const Names& shown) {
     truncated_ = true;
   for (const TrafficSlice& slice : pair.slices) {
     if (slice.dimension != static_cast<std::uint32_t>(*by_)) continue;
-    if (slice.calls + slice.retried == 0 && !slice.extras.empty()) continue;  // only open connections
+    const auto count = [&slice](SliceCount which) { return static_cast<double>(slice_count(slice, which)); };
+    const bool is_timed = count(SliceCount::Timed) + count(SliceCount::Micros) > 0;
+    if (slice.calls + slice.retried == 0 && !slice.extras.empty() && !is_timed)
+      continue;  // only open connections
     std::string name = shows(slice, shown) ? slice.value : std::string(kHiddenEndpoint);
     if (groups_.size() >= kTrafficGroupsMax * (slice.errors == 0 ? 1U : 2U) && !groups_.contains(name))
       name = kOtherSlices;
     Group& group = groups_[name];
     group.retried += static_cast<double>(slice.retried);
-    group.client_errors += static_cast<double>(slice_count(slice, SliceCount::ClientErrors));
+    group.client_errors += count(SliceCount::ClientErrors);
+    group.round_trips += count(SliceCount::RoundTrips);
+    group.round_trip_micros += count(SliceCount::RoundTripMicros);
+    group.counts[TrafficColumn::Timed] += count(SliceCount::Timed);
+    group.counts[TrafficColumn::Micros] += count(SliceCount::Micros);
+    group.counts[TrafficColumn::Replies] += count(SliceCount::Replies);
+    group.counts[TrafficColumn::ErrorReplies] += count(SliceCount::ErrorReplies);
     group.counts[TrafficColumn::Calls] += static_cast<double>(slice.calls);
     group.counts[TrafficColumn::Errors] += static_cast<double>(slice.errors);
     for (std::size_t i = 0; i < std::min(slice.latencies.size(), kTrafficLatencyBounds.size() + 1); ++i)
@@ -152,11 +161,15 @@ std::vector<TrafficGroup> TrafficAggregator::groups(Duration period) const {
   for (const auto& [name, group] : groups_) {
     const TrafficRates rates = traffic_rates(group.counts, period);
     const double calls = group.counts[TrafficColumn::Calls];
+    std::optional<double> round_trip;
+    if (group.round_trips > 0) round_trip = group.round_trip_micros / group.round_trips / 1e6;
     rows.push_back({name, rates.calls, rates.errors, group.retried / time, rates.median, rates.p99,
-                    calls > 0 ? std::min(group.client_errors / calls, 1.0) : 0});
+                    calls > 0 ? std::min(group.client_errors / calls, 1.0) : 0, rates.mean, round_trip,
+                    rates.error_replies});
   }
   std::ranges::stable_sort(rows, std::greater(), [](const TrafficGroup& row) {
-    return std::tuple(row.errors * row.calls, row.retried, row.client_errors * row.calls, row.calls);
+    return std::tuple(row.errors * row.calls, row.retried, row.error_replies.value_or(0),
+                      row.client_errors * row.calls, row.calls, row.mean);
   });
   return rows;
 }

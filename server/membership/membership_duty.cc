@@ -39,6 +39,18 @@ MembershipDuty::MembershipDuty(ServiceParts parts, const MembershipOptions& opti
   changes_ = parts_.metrics->counters({.name = "meshd_raft_membership_changes_total",
                                        .help = "Raft configuration changes made by this leader.",
                                        .labels = {"change"}});
+  names_ = InfoSeries(*parts_.metrics, {.name = "meshd_raft_server_info",
+                                        .help = "1 for each server, with its ID as peer and its name as node.",
+                                        .labels = {"peer", "node"}});
+}
+
+void MembershipDuty::on_changes(const model::ChangeSet& changes) {
+  if (std::ranges::count(changes.rows, model::kTableServers, &model::RowChange::table_id) != 0) on_loaded();
+}
+
+void MembershipDuty::on_loaded() {
+  for (const model::Server* server : parts_.state().catalog().servers()) names_.add({std::to_string(server->server_id), server->name});
+  names_.publish();
 }
 
 void MembershipDuty::on_role() {

@@ -13,6 +13,7 @@
 
 #include "base/backoff.h"
 #include "base/function.h"
+#include "base/telemetry/info_series.h"
 #include "base/telemetry/metrics.h"
 #include "base/result.h"
 #include "net/loop/timer.h"
@@ -32,6 +33,8 @@ class MembershipDuty final : public Service {
   MembershipDuty(ServiceParts parts, const MembershipOptions& options, bool automatic);
 
   void on_role() override;
+  void on_changes(const model::ChangeSet& changes) override;
+  void on_loaded() override;
 
   // A server is on its way out, and not taken in again, for as long as this lives.
   using Leaving = std::shared_ptr<const raft::ServerId>;
@@ -76,6 +79,7 @@ class MembershipDuty final : public Service {
   Gauge voters_;
   Gauge learners_;
   CounterFamily changes_;
+  InfoSeries names_;
   net::Timer timer_;
 };
 

@@ -121,6 +121,10 @@ ProblemService::ProblemService(ServiceParts parts, TrafficService& traffic, cons
     ending_tokens_ = parts_.metrics->gauge(
         {"meshd_join_tokens_ending",
          "Join tokens in use that are at or near their expiry or last use, reported by the leader."});
+  if (parts_.metrics != nullptr)
+    places_ = InfoSeries(*parts_.metrics, {.name = "meshd_problems_info",
+                                           .help = "1 for the place of each problem that is not silenced.",
+                                           .labels = {"severity", "kind", "service", "node"}});
   timer_.start_after(kProblemEvaluationInterval);
   traffic.subscribe([this](model::TrafficStepPtr step) { on_step(std::move(step)); });
   traffic.set_coverage_check(
@@ -254,6 +258,10 @@ void ProblemService::update_gauges() {
   const auto ending =
       std::ranges::count(current_->problems, model::ProblemRule("join-token"), &model::Problem::rule);
   ending_tokens_.set(parts_.host.is_leader() ? static_cast<double>(ending) : 0);
+  for (const model::Problem& one : current_->problems)
+    if (parts_.host.is_leader() && !silence_mark(parts_.state().silences(), one, parts_.clock.now()))
+      places_.add({enum_text(one.severity), one.kind, one.service, one.node});
+  places_.publish();
   if (!parts_.host.is_leader()) {
     for (const Gauge& gauge : std::exchange(gauges_, {})) gauge.set(0);  // until the series expires
     return;

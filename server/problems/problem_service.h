@@ -4,6 +4,7 @@
 // Thread: the raft loop. The evaluation and the responses are computed on the CPU pool.
 #pragma once
 
+#include "base/telemetry/info_series.h"
 #include "model/problems/problem_list.h"
 #include "net/loop/timer.h"
 #include "net/loop/work_queue.h"
@@ -71,6 +72,7 @@ class ProblemService final : public Service {
   GaugeFamily silenced_family_;
   std::vector<Gauge> gauges_;  // empty unless this server is the leader
   Gauge ending_tokens_;
+  InfoSeries places_;
   net::Timer timer_;
   net::WorkQueue evaluations_{parts_.loop.ref(), net::WorkerPool::cpu()};
   net::WorkQueue reads_{parts_.loop.ref(),

@@ -259,7 +259,7 @@ unit_cli = executable('unit_cli', 'cli/adopt/adopt_test.cc', 'cli/adopt/capture_
   'cli/api/document_reader_test.cc',
   'cli/finding_commands_test.cc',
   'cli/kubernetes_preview_test.cc', 'cli/protect_text_test.cc',
-  'cli/spellings_test.cc', 'cli/status_report_test.cc', 'cli/drain_report_test.cc', 'cli/migration_plan_test.cc', 'cli/nomad/nomad_test.cc',
+  'cli/spellings_test.cc', 'cli/status_report_test.cc', 'cli/measurement_text_test.cc', 'cli/drain_report_test.cc', 'cli/migration_plan_test.cc', 'cli/nomad/nomad_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [cli, unit_test_dep])
 test('unit_cli', unit_cli)
 

@@ -43,6 +43,17 @@ TEST_CASE("calls and errors come from the calls metric") {
   EXPECT_EQ(fmt::format("{} {:.2f}", seen.pairs[0].calls, seen.pairs[0].errors), "6 0.67");
 }
 
+TEST_CASE("a pooled database connection has a response time and error replies; without their metrics it has neither") {
+  const char* pair = R"(direction="outbound",source="web",destination="db")";
+  std::string after = fmt::format("meshd_proxy_sent_bytes_total{{{}}} 900\n", pair);
+  const PairTraffic unmeasured = traffic_between({}, after, seconds(2)).pairs.at(0);
+  EXPECT((!unmeasured.mean && !unmeasured.error_replies));
+  after += fmt::format("meshd_proxy_turn_seconds_sum{{{0}}} 0.08\nmeshd_proxy_turn_seconds_count{{{0}}} 20\n"
+                       "meshd_proxy_replies_total{{{0},result=\"ok\"}} 15\nmeshd_proxy_replies_total{{{0},result=\"error\"}} 5\n", pair);
+  const PairTraffic db = traffic_between({}, after, seconds(2)).pairs.at(0);
+  EXPECT_EQ(fmt::format("{:.4f} {} {} {}", db.mean.value_or(0), db.turns, db.error_replies.value_or(0), db.errors), "0.0040 10 0.25 0");
+}
+
 TEST_CASE("a request that its client gave up on has failed, but an early cancellation has not") {
   const std::string after = fmt::format("meshd_proxy_http_requests_total{{{0},code=\"200\"}} 4\n"
                                         "meshd_proxy_http_requests_total{{{0},code=\"499\"}} 6\n"
