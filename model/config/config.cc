@@ -500,7 +500,8 @@ const Setting* setting_of_environment(std::string_view name) {
 
 // MESHD_* variables that are meant for meshctl or the service manager.
 bool is_foreign(std::string_view name) {
-  constexpr std::string_view kForeign[] = {"MESHD_HTTP_ADDR", "MESHD_TOKEN_FILE", "MESHD_CACERT", "MESHD_CLIENT_CERT", "MESHD_CLIENT_KEY", "MESHD_TLS_SERVER_NAME"};
+  constexpr std::string_view kForeign[] = {"MESHD_HTTP_ADDR", "MESHD_TOKEN_FILE", "MESHD_CACERT", "MESHD_CLIENT_CERT", "MESHD_CLIENT_KEY", "MESHD_TLS_SERVER_NAME",
+                                           "MESHD_RECORD_PROBLEMS"};
   return std::ranges::count(kForeign, name) != 0;
 }
 
