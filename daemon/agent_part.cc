@@ -383,6 +383,7 @@ DoctorInput AgentPart::doctor_input() {
   if (input.facts.wrong_address) input.network.peers.clear();  // the tests would blame a firewall
   input.servers = &agent_->servers();
   input.containers = containers_->findings();
+  if (host_reports_ != nullptr) input.facts.memory_kills = host_reports_->memory_kills();
   agent::doctor::append(input.facts.ingress, harm_checks_->gateway_findings());
   return input;
 }

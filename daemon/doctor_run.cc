@@ -11,6 +11,7 @@
 #include "agent/doctor/gateway_certificates.h"
 #include "agent/doctor/listeners.h"
 #include "agent/doctor/look.h"
+#include "agent/doctor/memory_kills.h"
 #include "agent/doctor/peer_references.h"
 #include "agent/doctor/peering.h"
 #include "agent/doctor/services.h"
@@ -99,6 +100,7 @@ doctor::Findings run_host_checks(DoctorInput input, std::string_view interface) 
   doctor::append(out, std::move(input.containers));
   doctor::append(out,
                  doctor::older_udp_sender_findings(input.view->catalog, input.view->local.node().id.text()));
+  doctor::append(out, doctor::memory_kill_findings(input.facts.memory_kills));
   doctor::append(out, doctor::health_findings(input.view->local));
   doctor::append(out, doctor::registration_findings(input.view->local));
   if (input.snapshot != nullptr) doctor::append(out, doctor::claim_findings(*input.view, *input.snapshot));

@@ -13,6 +13,7 @@ namespace {
 
 constexpr Duration kHostReportTimeout = seconds(5);
 constexpr Duration kHostReportRetry = seconds(2);
+constexpr Duration kEarlyReportGap = minutes(1);
 // Reverted servers send this host no catalog, but have a leader that accepts its report.
 constexpr std::uint64_t kRevertedServersTerm = std::numeric_limits<std::uint64_t>::max();
 
@@ -123,11 +124,15 @@ HostReports::HostReports(net::Loop& loop, net::RpcChannel& servers, UniqueFuncti
       started_(loop.now()),
       check_timer_(loop, [this] { check(); }),
       send_timer_(loop, [this] { send(); }),
+      shift_timer_(loop, [this] { send(); }),
       queue_(loop.ref(), net::WorkerPool::blocking()) {
-  if (facts_) check_timer_.start_after(kHostCheckInterval);
+  if (!facts_) return;
+  check_timer_.start_after(kHostCheckInterval);
+  resources_ = std::make_unique<resources::ResourceWatch>(loop, [this] { on_shift(); });
 }
 
 void HostReports::on_view(const AgentView& view) {
+  if (resources_ != nullptr) resources_->on_view(view);
   const model::Server* server = view.catalog.server_on(view.local.node().id);
   server_ = server != nullptr;
   leader_ = server_ && server->address == view.leader;
@@ -139,6 +144,17 @@ void HostReports::on_view(const AgentView& view) {
 
 void HostReports::check_soon() {
   if (check_timer_.deadline() != kNever) check_timer_.start_after(Duration{});
+}
+
+std::vector<MemoryKillFact> HostReports::memory_kills() const {
+  return resources_ != nullptr ? resources_->memory_kills() : std::vector<MemoryKillFact>();
+}
+
+// One new shift a minute is reported immediately. Others wait until the last report is 10 s old.
+void HostReports::on_shift() {
+  if (loop_.now() < next_early_report_) return shift_timer_.start_at(sent_ + model::kHostReportRefresh);
+  next_early_report_ = loop_.now() + kEarlyReportGap;
+  send();
 }
 
 void HostReports::check() {
@@ -162,10 +178,13 @@ void HostReports::send() {
   if (term_ == 0) return;
   model::HostReport report;
   if (facts_)
-    report = {true, loop_.now() - started_, faults_.confirmed(loop_.now()), restarts_.recent(loop_.now())};
+    report = {true, loop_.now() - started_, faults_.confirmed(loop_.now()), restarts_.recent(loop_.now()),
+              resources_->reports()};
   model::sanitize(report);
   const Duration refresh = report.enabled ? model::kHostReportRefresh : model::kDisabledHostReportRefresh;
   send_timer_.stop();
+  shift_timer_.stop();
+  sent_ = loop_.now();
   call_ = servers_.call(
       {model::kHostReportPath}, encode(report), loop_.now() + kHostReportTimeout,
       [this, refresh](const Result<Bytes>& reply) {

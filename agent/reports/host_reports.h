@@ -1,6 +1,6 @@
 // Runs the cheap, local checks of `doctor` every 15 s and reports their faults to the leader: when they
-// change, in each term, and every 10 s or as the leader says. Without remote diagnostics, it reports only
-// that they are off.
+// change, in each term, and every 10 s or as the leader says. The report also carries the shifts of
+// resources. Without remote diagnostics, it measures nothing and reports only that they are off.
 //
 // Thread: the agent loop, with the checks on the blocking pool. The loop and the channel outlive the object.
 #pragma once
@@ -9,6 +9,7 @@
 #include <map>
 
 #include "agent/doctor/facts.h"
+#include "agent/resources/resource_watch.h"
 #include "agent/view.h"
 #include "model/problems/problem_list.h"
 #include "net/loop/timer.h"
@@ -59,9 +60,11 @@ class HostReports {
 
   void on_view(const AgentView& view);
   void check_soon();  // unless the checks are running or off
+  [[nodiscard]] std::vector<MemoryKillFact> memory_kills() const;
 
  private:
   void check();
+  void on_shift();
   void send();
 
   net::Loop& loop_;
@@ -77,6 +80,10 @@ class HostReports {
   std::unique_ptr<net::RpcCall> call_;
   net::Timer check_timer_;
   net::Timer send_timer_;
+  MonoTime sent_{};
+  MonoTime next_early_report_{};
+  net::Timer shift_timer_;
+  std::unique_ptr<resources::ResourceWatch> resources_;  // null without remote diagnostics
   net::WorkQueue queue_;
 };
 

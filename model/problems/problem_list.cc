@@ -6,6 +6,7 @@
 #include "base/text/utf8.h"
 #include "model/names.h"
 #include "model/problems/problem_names.h"
+#include "model/problems/resource_limits.h"
 #include "model/telemetry/checks.h"
 
 namespace mesh::model {
@@ -54,6 +55,12 @@ void sanitize(HostReport& report) {
     restart.instance = sanitized_finding_text(restart.instance);
     restart.age = std::clamp(restart.age, Duration{}, kRestartReportPeriod);
   }
+  if (!report.enabled) report.resources.clear();
+  for (ResourceReport& place : report.resources) {
+    place.instance = sanitized_finding_text(place.instance);
+    for (ResourceShift& shift : place.shifts) shift.where = sanitized_finding_text(shift.where);
+  }
+  limit_resource_reports(report.resources, report.uptime);
 }
 
 bool affects_service(const Problem& problem, std::string_view service) {

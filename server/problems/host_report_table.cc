@@ -58,6 +58,9 @@ bool HostReportTable::add(const model::Member& member, model::HostReport report,
     host.started = started;
   }
   if (is_first) host.first_received = now;
+  host.remove_from(resources_);
+  if (!report.resources.empty()) resources_.set(member.name, {now, std::move(report.resources)});
+  host.name = member.name;
   host.enabled = report.enabled;
   host.received = now;
   host.silence_max = 2 * refresh;
@@ -70,8 +73,13 @@ bool HostReportTable::add(const model::Member& member, model::HostReport report,
 }
 
 bool HostReportTable::Host::is_uneventful(WallTime now) const {
-  return enabled && std::chrono::abs(now - received) <= silence_max && findings.empty() && restarts.empty() &&
+  return enabled && !is_silent(now) && findings.empty() && restarts.empty() &&
          !(restarted && now - started < kProblemEventPeriod);
+}
+
+// A host that replaces this one may have taken its name.
+void HostReportTable::Host::remove_from(model::ResourcesByNode& resources) const {
+  if (const auto* entry = resources.find(name); entry && entry->received == received) resources.erase(name);
 }
 
 void HostReportTable::forget_stale(WallTime now) {
@@ -79,12 +87,15 @@ void HostReportTable::forget_stale(WallTime now) {
   swept_ = now;
   const auto before = hosts_;
   for (const auto& [id, host] : before)
-    if (now - host.received > kHostReportKept) hosts_.erase(id);
+    if (now - host.received > kHostReportKept && hosts_.erase(id)) host.remove_from(resources_);
 }
 
 // Both tables are in order of node ID, so a host with nothing to report costs no lookup.
 HostReportTable::Contents HostReportTable::read(const State& state, WallTime now) const {
   Contents contents;
+  contents.resources = resources_;
+  for (const auto& [id, host] : hosts_)
+    if (host.is_silent(now)) host.remove_from(contents.resources);
   auto next = hosts_.begin();
   state.members().each({}, [&](const Bytes& id, const model::Member& member) {
     while (next != hosts_.end() && next->first < id) ++next;
@@ -107,8 +118,7 @@ void HostReportTable::add_contents(Contents& contents, const State& state, const
       contents.unreported_nodes.push_back(member.name);
     return;
   }
-  if (!host->enabled || std::chrono::abs(now - host->received) > host->silence_max)
-    contents.unreported_nodes.push_back(member.name);
+  if (!host->enabled || host->is_silent(now)) contents.unreported_nodes.push_back(member.name);
   if (!host->enabled) return;
   if (contents.findings.size() + host->findings.size() <= kProblemFindingsMax)
     contents.findings.insert(contents.findings.end(), host->findings.begin(), host->findings.end());

@@ -38,6 +38,7 @@ class HostReportTable {
 
  private:
   struct Host {
+    std::string name;
     bool enabled = false;
     WallTime first_received;
     WallTime received;
@@ -47,13 +48,18 @@ class HostReportTable {
     std::vector<HostFinding> findings;
     std::vector<model::InstanceRestart> restarts;  // with their age when `received`
 
+    [[nodiscard]] bool is_silent(WallTime now) const {
+      return std::chrono::abs(now - received) > silence_max;
+    }
     [[nodiscard]] bool is_uneventful(WallTime now) const;
+    void remove_from(model::ResourcesByNode& resources) const;
   };
 
   static void add_contents(Contents& contents, const State& state, const model::Member& member,
                            const Host* host, WallTime now);
 
   PersistentMap<std::string, Host> hosts_;  // by node ID
+  model::ResourcesByNode resources_;
   WallTime swept_{};
 };
 
