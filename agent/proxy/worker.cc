@@ -55,7 +55,11 @@ std::vector<model::PairCounts> Worker::take_calls() {
     context_.http().sample_links(tally.links());
     context_.tcp_pool().sample_links(tally.links());
   }
-  return tally.take(*context_.snapshot());
+  std::vector<model::PairCounts> pairs = tally.take(*context_.snapshot());
+  for (const CalledHost& host : tally.links().called())
+    if (host.round_trip) context_.metrics().families().round_trips.with({host.name}).observe(*host.round_trip);
+  link_probes_.schedule();
+  return pairs;
 }
 
 void Worker::stop_accepting() {

@@ -5,6 +5,7 @@
 #include "agent/proxy/listeners/listener_manager.h"
 #include "agent/proxy/probe/path_probe.h"
 #include "agent/proxy/probe/refusal_tracker.h"
+#include "agent/proxy/telemetry/link_probes.h"
 #include "agent/proxy/udp/udp_handover.h"
 
 namespace mesh::proxy {
@@ -43,6 +44,7 @@ class Worker {
   ListenerManager listeners_;
   Handover handover_{connections_};
   PathProbes probes_{context_};
+  LinkProbes link_probes_{context_.loop(), context_.call_tally().links()};
   std::unique_ptr<UdpRouter> udp_;
   std::unique_ptr<UdpHandover> udp_handover_;
   std::unique_ptr<RefusalTracker> refusals_;

@@ -37,6 +37,17 @@ void count_http_status(TrafficCounts& counts, double status, double growth) {
   if (status == 401 || status == 403 || status == 429) counts[TrafficColumn::Rejected] += growth;
 }
 
+void count_response_times(TrafficCounts& counts, std::string_view metric, double growth) {
+  const std::string_view family = metric.substr(0, metric.rfind('_'));
+  const bool turns = family == "meshd_proxy_turn_seconds";
+  if (!turns && family != "meshd_proxy_http_request_seconds" && family != "meshd_gateway_request_seconds")
+    return;
+  if (metric.ends_with("_sum")) counts[TrafficColumn::Micros] += growth * 1e6;
+  if (!metric.ends_with("_count")) return;
+  counts[TrafficColumn::Timed] += growth;
+  if (turns) counts[TrafficColumn::Turns] += growth;
+}
+
 }  // namespace
 
 void count_traffic(TrafficCounts& counts, std::string_view metric, std::string_view outcome, double growth) {
@@ -56,6 +67,11 @@ void count_traffic(TrafficCounts& counts, std::string_view metric, std::string_v
     counts[TrafficColumn::Sent] += growth;
   } else if (metric == "meshd_proxy_received_bytes_total") {
     counts[TrafficColumn::Received] += growth;
+  } else if (metric == "meshd_proxy_replies_total") {
+    counts[TrafficColumn::Replies] += growth;
+    if (outcome == "error") counts[TrafficColumn::ErrorReplies] += growth;
+  } else {
+    count_response_times(counts, metric, growth);
   }
 }
 
@@ -67,12 +83,19 @@ void complete_counts(TrafficCounts& counts) {
   counts[TrafficColumn::Errors] = std::min(calls, counts[TrafficColumn::Failed] + not_connected);
 }
 
+std::optional<double> mean_time(double timed, double micros, Duration period) {
+  if (timed > 0) return micros / timed / 1e6;
+  if (micros <= 0) return std::nullopt;
+  return std::min(micros / 1e6, std::chrono::duration<double>(period).count());
+}
+
 TrafficRates traffic_rates(const TrafficCounts& counts, Duration period) {
   const double time = std::chrono::duration<double>(period).count();
   const double requests = counts[TrafficColumn::Requests];
   const double connections = counts[TrafficColumn::Connections];
   const double not_connected = counts[TrafficColumn::NotConnected];
   const double rejected = counts[TrafficColumn::Rejected];
+  const double replies = counts[TrafficColumn::Replies];
   const std::map<double, double> latency = cumulative_latency(counts);
   return {.requests = ratio_or_zero(requests, time),
           .connections = ratio_or_zero(connections, time),
@@ -85,7 +108,12 @@ TrafficRates traffic_rates(const TrafficCounts& counts, Duration period) {
           .sent = ratio_or_zero(counts[TrafficColumn::Sent], time),
           .received = ratio_or_zero(counts[TrafficColumn::Received], time),
           .calls = ratio_or_zero(counts[TrafficColumn::Calls], time),
-          .errors = ratio_or_zero(counts[TrafficColumn::Errors], counts[TrafficColumn::Calls])};
+          .errors = ratio_or_zero(counts[TrafficColumn::Errors], counts[TrafficColumn::Calls]),
+          .mean = mean_time(counts[TrafficColumn::Timed], counts[TrafficColumn::Micros], period),
+          .turns = ratio_or_zero(counts[TrafficColumn::Turns], time),
+          .error_replies = replies > 0
+                               ? std::optional(std::min(1.0, counts[TrafficColumn::ErrorReplies] / replies))
+                               : std::nullopt};
 }
 
 }  // namespace mesh::model

@@ -31,6 +31,7 @@ struct TrafficColumn {
     Micros,   // their time at the caller's agent; a turn that is still open adds what it has run in this step
     Replies,  // of Redis or PostgreSQL; without any, error replies are not measured
     ErrorReplies,  // those that report an error; not part of Errors
+    Turns,         // the part of Timed that is TCP
     End,
   };
 };
@@ -60,12 +61,17 @@ struct TrafficRates {
   MESH_MESSAGE(TrafficRates, MESH_TRAFFIC_RATES_FIELDS)
 };
 
-// Adds the growth of one counter series. `outcome` is its reason, result or code label.
+// Adds the growth of a counter, or of a histogram's sum or count. `outcome` is its reason, result or code
+// label.
 void count_traffic(TrafficCounts& counts, std::string_view metric, std::string_view outcome, double growth);
 
 // Estimates Calls and Errors for the counts of a released agent, which reports neither. Such an agent cannot
 // distinguish the mesh's 403 from the application's, so neither is an error.
 void complete_counts(TrafficCounts& counts);
+
+// Seconds per request or turn; none if the time was not measured. If no call ended in the period, this is how
+// long they have waited in it, so at most the period.
+[[nodiscard]] std::optional<double> mean_time(double timed, double micros, Duration period);
 
 // All zero for an empty period.
 [[nodiscard]] TrafficRates traffic_rates(const TrafficCounts& counts, Duration period);

@@ -21,6 +21,7 @@ constexpr std::uint32_t kSegmentsPerDisturbedMax = 1000;
 // header cannot be included together with it.
 using TcpInfoWords = std::array<std::uint32_t, 57>;
 enum TcpInfoWord : std::uint8_t {
+  Rtt = 17,
   TotalRetrans = 25,
   SegsOut = 34,
   SegsIn = 35,
@@ -39,14 +40,13 @@ TcpInfoWords tcp_info_words(int socket) {
 
 }  // namespace
 
-Duration shortest_round_trip(int socket) {
-  const std::uint32_t micros = tcp_info_words(socket)[MinRtt];
-  return microseconds(micros == UINT32_MAX ? 0 : micros);
-}
+Duration shortest_round_trip(int socket) { return sample_path(socket).shortest; }
 
-SentSegments sent_segments(int socket) {
+PathSample sample_path(int socket) {
   const TcpInfoWords info = tcp_info_words(socket);
-  return {info[DataSegsOut], info[TotalRetrans]};
+  return {{info[DataSegsOut], info[TotalRetrans]},
+          microseconds(info[Rtt]),
+          microseconds(info[MinRtt] == UINT32_MAX ? 0 : info[MinRtt])};
 }
 
 bool PacketLoss::update(const Counters& counters) {

@@ -14,7 +14,14 @@ struct SentSegments {       // since the connection was opened; both wrap around
   std::uint32_t total = 0;  // with data
   std::uint32_t retransmitted = 0;
 };
-[[nodiscard]] SentSegments sent_segments(int socket);
+struct PathSample {
+  SentSegments segments{};
+  // Round trips; 0 if unknown. The average includes the time for which the peer delayed its acknowledgements,
+  // and the shortest is that of the last five minutes.
+  Duration average{};
+  Duration shortest{};
+};
+[[nodiscard]] PathSample sample_path(int socket);
 
 class PacketLoss {
  public:

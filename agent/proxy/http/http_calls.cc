@@ -305,8 +305,8 @@ void HttpCalls::received(std::size_t bytes) {
 
 void HttpCalls::count_retry(bool granted) { worker_.metrics().families().http_retries.with({from_.destination.text(), granted ? "yes" : "no"}).add(); }
 
-void HttpCalls::tally_stuck() const {
-  for (const auto& call : calls_) tally_if_stuck(*this, *call);
+void HttpCalls::tally_waiting() {
+  for (const auto& call : calls_) tally_if_waiting(*this, *call);
 }
 
 void HttpCalls::record(const HttpCall& call, const EndReport& report) {

@@ -6,6 +6,7 @@
 #include "agent/proxy/limits/ingress_client.h"
 #include "agent/proxy/listeners/connection_table.h"
 #include "agent/proxy/listeners/handed_connection.h"
+#include "agent/proxy/telemetry/turn_meter.h"
 #include "agent/proxy/transport/proxy_header.h"
 #include "agent/proxy/worker_context.h"
 #include "base/hash.h"
@@ -35,6 +36,20 @@ bool is_ordinary(ReasonCode end) {
 bool decided_by_rules(ReasonCode reason) {
   return reason == ReasonCode::DeniedByIntention || reason == ReasonCode::DeniedByDefault ||
          reason == ReasonCode::NoLongerAllowed;
+}
+
+CalledInstance called_instance(const TalliedInstance& instance) {
+  return {std::string(instance.node_id), std::string(instance.id), std::string(instance.zone), instance.agent != nullptr ? instance.agent->to_string() : std::string()};
+}
+
+// Has only what a TalliedInstance needs.
+std::shared_ptr<const MeshEndpoint> called_endpoint(const CalledInstance& called) {
+  auto endpoint = std::make_shared<MeshEndpoint>();
+  endpoint->node_id = model::NodeId(called.node_id);
+  endpoint->instance_id = called.id;
+  endpoint->zone = called.zone;
+  if (const auto agent = net::Address::parse(called.agent); agent.ok()) endpoint->mesh = *agent;
+  return endpoint;
 }
 
 }  // namespace
@@ -165,7 +180,8 @@ void Connection::make_relay(std::unique_ptr<net::ByteStream> source, std::unique
                             Duration half_close) {
   const PairHandles handles = worker_.metrics().pair(direction_, source_.text(), destination_);
   const bool pools_source = direction_ == Direction::Inbound && lease_ && worker_.tcp_pool().accepts(*lease_);
-  const RelayOptions options{idle, half_close, handles.sent_bytes, handles.received_bytes, worker_.share_of(party_), pools_source};
+  if (!request_) turns_ = std::make_unique<TurnMeter>(worker_.metrics().turns(direction_, source_.text(), destination_), direction_ == Direction::Outbound && from_elsewhere());
+  const RelayOptions options{idle, half_close, handles.sent_bytes, handles.received_bytes, worker_.share_of(party_), pools_source, turns_.get()};
   relay_ = std::make_unique<Relay>(std::move(source), std::move(destination), options, [this](ReasonCode reason) {
     if (reason == ReasonCode::Connected && lease_) return_to_pool();
     finish({reason, {}, {}});
@@ -247,14 +263,35 @@ Duration Connection::visit_relay(MonoTime now) {
 }
 
 void Connection::tally_open() {
-  if (tallied_open_ || destination_.empty() || !worker_.call_tally().enabled()) return;
-  if (direction_ == Direction::Outbound || source_.is_remote() || direct_)
-    tallied_open_ = worker_.call_tally().count_open(source_, destination_);
+  if (!tallied_open_ && is_tallied_here()) tallied_open_ = worker_.call_tally().count_open(source_, destination_);
+}
+
+// A call counts at its source, unless that reports to another cluster or is not an agent.
+bool Connection::is_tallied_here() const {
+  return worker_.call_tally().enabled() && !destination_.empty() && (direction_ == Direction::Outbound || source_.is_remote() || direct_);
+}
+
+TalliedInstance Connection::tallied_instance() const {
+  TalliedInstance instance(destination_, tried_.get());
+  if (direction_ == Direction::Inbound && find_instance(*worker_.snapshot(), instance_, destination_.text()) != nullptr) {
+    instance.node_id = worker_.snapshot()->node_id.text();
+    instance.id = instance_;
+  }
+  return instance;
+}
+
+// Also where nothing is tallied, because the meter then drops a turn that has lasted too long.
+void Connection::tally_turns() {
+  if (!turns_) return;
+  const TalliedTimes times = turns_->take(worker_.loop().turn_began());
+  if (!times.empty() && is_tallied_here()) worker_.call_tally().count_turns(source_, destination_, tallied_instance(), times, direct_ != nullptr);
 }
 
 void Connection::tally_in_flight() {
-  if (direction_ != Direction::Outbound || finished_) return;
-  if (http_) return http_->tally_stuck();
+  if (finished_) return;
+  tally_turns();
+  if (direction_ != Direction::Outbound) return;
+  if (http_) return http_->tally_waiting();
   if (!relay_ || !tried_) return;
   TalliedFlight flight;
   flight.sent = relay_->bytes_to_destination() - std::exchange(tallied_sent_, relay_->bytes_to_destination());
@@ -304,14 +341,8 @@ void Connection::count_call(ReasonCode reason) {
   const model::CallResult result = model::classify_call(end);
   if (std::exchange(call_state_, CallState::Counted) == CallState::Counted && result == model::CallResult::Succeeded) return;
   worker_.metrics().tcp_call(direction_, source_.text(), destination_, result);
-  const bool inbound = direction_ == Direction::Inbound;
-  if (!worker_.call_tally().enabled() || (inbound && !source_.is_remote() && !direct_)) return;
-  TalliedInstance instance(destination_, tried_.get());
-  if (inbound && find_instance(*worker_.snapshot(), instance_, destination_.text()) != nullptr) {
-    instance.node_id = worker_.snapshot()->node_id.text();
-    instance.id = instance_;
-  }
-  worker_.call_tally().count({.source = source_, .destination = destination_, .end = end, .result = result, .instance = instance, .subset = subset_, .direct = direct_ != nullptr});
+  if (!is_tallied_here()) return;
+  worker_.call_tally().count({.source = source_, .destination = destination_, .end = end, .result = result, .instance = tallied_instance(), .subset = subset_, .direct = direct_ != nullptr});
 }
 
 // An ingress client's memory is counted at each visit, so its visits stay frequent.
@@ -386,6 +417,9 @@ std::optional<HandedConnection> Connection::hand_over() {
     if (!sockets) return std::nullopt;
     std::tie(handed.source, handed.destination) = std::move(*sockets);
     if (!handed.source || !handed.destination) return std::nullopt;  // too many are open for a copy
+    tally_turns();
+    if (turns_) handed.state.turns = turns_->save(worker_.loop().turn_began());
+    if (tried_) handed.state.called = called_instance(tallied_instance());
     table_.rounds().leave(*this);
   }
   fill_state(handed.state);
@@ -451,6 +485,8 @@ void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteS
     if (!has_tcp_limits_) net::clear_tcp_limits(leg->descriptor(), leg->remote());  // silence_timeout may have changed
   if (pinned_ != model::kAnyInstance && has_port_ranges(*worker_.snapshot(), destination_)) session_ = worker_.sessions().hold(session_key(), pinned_);
   make_relay(std::move(source), std::move(destination), before.relay.idle, before.relay.half_close);
+  if (turns_) turns_->resume(before.turns, worker_.loop().turn_began());
+  if (before.called) tried_ = called_endpoint(*before.called);
   tally_open();
   relay_->go_on(before.relay);
 }
@@ -538,6 +574,8 @@ void Connection::finish(EndReport report) {
                               worker_.loop().now());
   }
   count_call(report.reason);
+  if (turns_) turns_->on_close(worker_.loop().turn_began());
+  tally_turns();
   tally_end(report.reason);
   worker_.metrics().closed(direction_, source_.text(), destination_, report.reason);
   if (!party_.service.empty()) worker_.leave(party_);

@@ -35,10 +35,12 @@ class ConnectionTable;
 class HttpCalls;
 class IngressClient;
 class OpenCalls;
+class TurnMeter;
 class WorkerContext;
 struct ConnectionState;
 struct HandedConnection;
 struct Outsider;
+struct TalliedInstance;
 
 class Connection : private Rounds::Visited {
  public:
@@ -56,7 +58,7 @@ class Connection : private Rounds::Visited {
   [[nodiscard]] const Bytes* peer_root() const { return peer_ ? &peer_->root_key_hash : nullptr; }
   // Keeps the service of an outbound connection loaded.
   void report_use() const;
-  // Adds what an outbound connection has carried since the last call, and what it waits for, to the CallTally.
+  // Adds what the connection has carried since the last call, and what it waits for, to the CallTally.
   void tally_in_flight();
   // Closes an HTTP connection that is pinned to this port once its requests have ended, as the instance's exit would.
   void on_instance_down(model::InstanceHash instance, const std::string& port);
@@ -155,6 +157,9 @@ class Connection : private Rounds::Visited {
   Duration visit_relay(MonoTime now);
   [[nodiscard]] bool awaits_response() const;
   [[nodiscard]] bool record_response();
+  [[nodiscard]] bool is_tallied_here() const;
+  [[nodiscard]] TalliedInstance tallied_instance() const;
+  void tally_turns();
   void tally_open();
   void tally_end(model::ReasonCode reason) const;
   [[nodiscard]] Duration rest_delay() const;
@@ -187,6 +192,7 @@ class Connection : private Rounds::Visited {
   std::uint32_t requests_seen_ = 0;  // at the last visit
   std::uint64_t tallied_sent_ = 0;   // by tally_in_flight()
   std::uint64_t tallied_received_ = 0;
+  std::unique_ptr<TurnMeter> turns_;  // with a relay, unless HTTP has switched to it
   std::unique_ptr<Relay> relay_;
   std::unique_ptr<HttpCalls> http_;
   std::unique_ptr<Resting> resting_;  // instead

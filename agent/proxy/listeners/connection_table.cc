@@ -63,6 +63,15 @@ std::vector<Connection*> ConnectionTable::all() const {
   return open;
 }
 
+void ConnectionTable::tally_in_flight() {
+  auto at = connections_.find(next_tallied_);
+  for (std::size_t left = std::min(connections_.size(), kTalliedConnectionsMax); left != 0; --left, ++at) {
+    if (at == connections_.end()) at = connections_.begin();
+    at->first->tally_in_flight();
+  }
+  next_tallied_ = at == connections_.end() ? nullptr : at->first;
+}
+
 void ConnectionTable::recheck_peers(const ProxySnapshot& before) {
   const Identities& now = *worker_.snapshot()->identities;
   const net::TrustBundle* trusted = before.identities->trust.get();

@@ -44,12 +44,8 @@ class ConnectionTable {
   [[nodiscard]] std::vector<Connection*> all() const;
   [[nodiscard]] std::size_t size() const { return connections_.size(); }
 
-  // Has up to kTalliedConnectionsMax connections add their state to the CallTally.
-  void tally_in_flight() {
-    std::size_t left = kTalliedConnectionsMax;
-    for (auto at = connections_.begin(); at != connections_.end() && left-- != 0; ++at)
-      at->first->tally_in_flight();
-  }
+  // Has up to kTalliedConnectionsMax connections add their state to the CallTally. Further ones are next.
+  void tally_in_flight();
 
   // Closes the connections to agents that the snapshot no longer trusts.
   void recheck_peers(const ProxySnapshot& before);
@@ -96,6 +92,7 @@ class ConnectionTable {
   };
   std::unordered_map<Connection*, Entry> connections_;
   std::uint64_t added_ = 0;
+  Connection* next_tallied_ = nullptr;        // only a key: it may have been destroyed
   std::size_t from_elsewhere_ = 0;            // of connections_
   std::optional<std::uint64_t> first_young_;  // a number; set from the step Old on
   std::size_t old_ = 0;                       // of connections_, those before first_young_

@@ -5,6 +5,7 @@
 namespace mesh::proxy {
 
 MESH_MESSAGE_TABLE(HttpState, MESH_HTTP_STATE_FIELDS)
+MESH_MESSAGE_TABLE(CalledInstance, MESH_CALLED_INSTANCE_FIELDS)
 MESH_MESSAGE_TABLE(ConnectionState, MESH_CONNECTION_STATE_FIELDS)
 
 ContinuedConnection::ContinuedConnection(ConnectionTable& table, HandedConnection handed)

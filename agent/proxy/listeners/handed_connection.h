@@ -9,6 +9,7 @@
 #include "agent/proxy/http/forwarded.h"
 #include "agent/proxy/transport/peer.h"
 #include "agent/proxy/tcp/relay.h"
+#include "agent/proxy/telemetry/turn_state.h"
 #include "base/os/fd.h"
 #include "base/schema/message.h"
 #include "model/telemetry/connection.h"
@@ -23,6 +24,16 @@ namespace mesh::proxy {
   F(4, Outsider, outsider, "Outsider", "of an ingress")
 struct HttpState {
   MESH_MESSAGE(HttpState, MESH_HTTP_STATE_FIELDS)
+};
+
+// The instance to which an outbound relay leads, for traffic reports.
+#define MESH_CALLED_INSTANCE_FIELDS(F)     \
+  F(1, std::string, node_id, "NodeID", "") \
+  F(2, std::string, id, "ID", "")          \
+  F(3, std::string, zone, "Zone", "")      \
+  F(4, std::string, agent, "Agent", "its address; empty unless it is on another host of this site")
+struct CalledInstance {
+  MESH_MESSAGE(CalledInstance, MESH_CALLED_INSTANCE_FIELDS)
 };
 
 #define MESH_CONNECTION_STATE_FIELDS(F)                                                            \
@@ -42,7 +53,9 @@ struct HttpState {
   F(23, std::string, frontend, "Frontend", "the address that selected the pinned instance; empty: none") \
   F(24, std::string, container_ip, "ContainerIP", "of its client; empty: that is in no container", kOmitEmpty) \
   F(25, std::string, captured, "Captured", "the registered address that selected the pinned instance; empty: none", kOmitEmpty) \
-  F(26, std::optional<bool>, has_tcp_limits, "HasTCPLimits", "its service's timeouts replace silence_timeout; none: unknown", kOmitEmpty)
+  F(26, std::optional<bool>, has_tcp_limits, "HasTCPLimits", "its service's timeouts replace silence_timeout; none: unknown", kOmitEmpty) \
+  F(27, std::optional<TurnState>, turns, "Turns", "of a relay; none from releases up to 0.4.0", kOmitEmpty) \
+  F(28, std::optional<CalledInstance>, called, "Called", "likewise", kOmitEmpty)
 struct ConnectionState {
   MESH_MESSAGE(ConnectionState, MESH_CONNECTION_STATE_FIELDS)
 };

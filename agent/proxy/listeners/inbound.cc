@@ -197,6 +197,7 @@ void InboundConnection::preface_read(ByteView rest) {
   no_longer_pending();
   stream_->pause_reading();
   early_.assign(rest);
+  client_bytes_ = rest.size();
   auto preface = reader_.preface();
   if (!preface.ok()) return refuse({ReasonCode::ProtocolError, preface.error().message, {}});
   if (!preface->probe_instance.empty()) return preface->watch ? serve_watch(*preface) : serve_probe(*preface);
@@ -289,7 +290,7 @@ void InboundConnection::dialled(Result<std::unique_ptr<net::ByteStream>> result)
   if (lease_) stream_->begin_stream();
   answer({});
   const Bytes early = std::move(early_);
-  relay(std::move(stream_), std::move(*result), {.for_destination = early, .source_ended = peer_ended_}, timeouts_);
+  relay(std::move(stream_), std::move(*result), {.for_destination = early, .source_ended = peer_ended_, .from_source = ByteView(early).substr(early.size() - client_bytes_)}, timeouts_);
 }
 
 // ---- refusing ----

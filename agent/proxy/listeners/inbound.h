@@ -71,6 +71,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   std::unique_ptr<InboundUdpTunnel> udp_;
   FrameReader reader_;
   Bytes early_;  // of the calling program, until its destination is connected
+  std::size_t client_bytes_ = 0;  // at its end, behind a header that the agent added
   model::Timeouts timeouts_;
   std::unique_ptr<EndReport> refusal_;  // set once the status of a refusal is sent
   std::optional<std::string> pending_host_;

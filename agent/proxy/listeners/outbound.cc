@@ -494,7 +494,9 @@ void OutboundConnection::local_connected(Result<std::unique_ptr<net::ByteStream>
     return attempt_failed({dial_reason(result.error()), result.error().message, {}}, {busy ? Setback::Kind::Busy : Setback::Kind::Unreachable});
   }
   if (header != model::ProxyProtocol::None) response_key_ = 0;  // the header would look like the caller's data
-  early_.insert(0, caller_header(header, client_->remote(), (*result)->remote(), source_.text()));
+  const Bytes added = caller_header(header, client_->remote(), (*result)->remote(), source_.text());
+  early_.insert(0, added);
+  header_bytes_ = added.size();
   on_dial_done(std::move(*result), {});
 }
 
@@ -555,6 +557,7 @@ std::string OutboundConnection::with_caller(std::string text) const {
 
 void OutboundConnection::on_data(ByteView data) {
   net::set_on_close(client_->descriptor(), net::OnClose::Reset);  // as the relay will: bytes are taken that may never arrive
+  if (early_.empty()) early_at_ = worker_.loop().turn_began();
   early_.append(data);
   if (early_.size() >= kEarlyBytesMax) client_->pause_reading();
   if (tries_ && tries_->dial) tries_->dial->write_early(data);
@@ -597,7 +600,8 @@ void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, B
   use_ = std::move(tries_->attempts.chosen().use);
   tries_.reset();
   const Bytes early = std::exchange(early_, Bytes());
-  RelayStart start{.for_source = rest, .source_ended = client_ended_, .source_reset = client_->failed()};
+  RelayStart start{.for_source = rest, .source_ended = client_ended_, .source_reset = client_->failed(),
+                   .from_source = ByteView(early).substr(header_bytes_), .from_source_at = early_at_};
   if (early_sent) start.destination_has = early.size();
   else start.for_destination = early;  // read for another host, which refused or was not reached; and what tells of the caller
   relay(std::move(client_), std::move(stream), start, timeouts);

@@ -130,6 +130,8 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   std::unique_ptr<NegotiatedCall> negotiated_;  // set if the dialed port may be in a range
   std::unique_ptr<Tries> tries_;  // null: none is made here, as for HTTP, or bytes flow
   Bytes early_;
+  MonoTime early_at_{};           // when it began to arrive during a dial
+  std::size_t header_bytes_ = 0;  // at its front, which the agent added
   std::uint16_t backend_port_ = 0;  // of a frontend's backend, if port_ is kAnyPort
   bool client_ended_ = false;
   bool pending_ = false;  // counts as being set up

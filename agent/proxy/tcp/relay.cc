@@ -3,7 +3,9 @@
 #include <algorithm>
 
 #include "agent/proxy/limits/proxy_limits.h"
+#include "agent/proxy/telemetry/turn_meter.h"
 #include "agent/proxy/transport/preface.h"
+#include "net/loop/loop.h"
 #include "net/socket/tcp_limits.h"
 #include "net/tls/tls_stream.h"
 
@@ -33,6 +35,7 @@ Relay::Relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<net::ByteS
   source_.counter = options.to_destination;
   destination_.counter = options.to_source;
   pools_source_ = options.pools_source;
+  turns_ = options.turns;
 }
 
 Relay::~Relay() = default;
@@ -45,6 +48,11 @@ void Relay::start(const RelayStart& start) {
   if (!start.for_destination.empty()) destination_.stream->write(start.for_destination);
   if (start.websocket) going_away_ = std::make_unique<GoingAway>();
   if (!start.for_source.empty()) write(source_, start.for_source);
+  if (turns_ != nullptr) {
+    const MonoTime now = source_.stream->loop().turn_began();
+    if (!start.from_source.empty()) turns_->on_client(start.from_source, start.from_source_at == MonoTime{} ? now : start.from_source_at);
+    if (!start.for_source.empty()) turns_->on_server(start.for_source, now);
+  }
   source_reset_ = start.source_reset;
   source_.ended = start.source_ended || source_reset_;
   if (source_.ended) note_leaving(source_);
@@ -128,6 +136,10 @@ void Relay::Leg::read_on() {
 
 void Relay::Leg::on_data(ByteView data) {
   count(data.size());
+  if (TurnMeter* const turns = relay->turns_) {
+    const MonoTime now = stream->loop().turn_began();  // the read has cached it
+    this == &relay->source_ ? turns->on_client(data, now) : turns->on_server(data, now);
+  }
   if (!relay->write(*other, data)) stream->pause_reading();
 }
 
@@ -157,6 +169,7 @@ void Relay::Leg::on_failed(const Error&) { relay->leg_failed(*this); }
 // ---- both ----
 
 void Relay::note_leaving(const Leg& leg) {
+  if (&leg == &source_ && turns_ != nullptr) turns_->on_client_end(leg.stream->loop().turn_began());
   if (&leg == &source_ && destination_.bytes == 0 && left_unanswered_at_ == kNever)
     left_unanswered_at_ = leg.stream->loop().now();
 }

@@ -33,6 +33,8 @@
 
 namespace mesh::proxy {
 
+class TurnMeter;
+
 inline constexpr std::size_t kRelayHighMarkBytes = 64 * 1024;
 inline constexpr std::size_t kRelayLowMarkBytes = 16 * 1024;
 inline constexpr std::size_t kRelayQueueBytesMax = 1024 * 1024;  // never reached but by a defect: the leg fails
@@ -45,6 +47,7 @@ struct RelayOptions {
   Counter to_source{};
   std::shared_ptr<net::StreamShare> share{};  // of the loop
   bool pools_source = false;                  // the source is a TlsStream that will return to the TcpPool
+  TurnMeter* turns = nullptr;                 // sees what is read after start(); it outlives the relay
 };
 
 // What was read from the legs before the relay got them.
@@ -55,6 +58,8 @@ struct RelayStart {
   bool source_reset = false;  // it failed after sending; its bytes are delivered, and then the reset
   std::size_t destination_has = 0;  // bytes of the source that it was sent already
   bool websocket = false;           // is what both speak
+  ByteView from_source{};           // what the source has sent so far, without a header that the agent added
+  MonoTime from_source_at{};        // when that began; unset: now
 };
 
 // A relay on its way to another process.
@@ -167,6 +172,7 @@ class Relay {
   std::unique_ptr<net::Timer> ended_leg_timer_;  // while one direction has ended
   std::unique_ptr<GoingAway> going_away_;        // of a WebSocket
   OnEnd on_end_;
+  TurnMeter* turns_ = nullptr;
   bool pools_source_ = false;
   bool ready_sent_ = false;
   bool source_reset_ = false;

@@ -51,13 +51,40 @@ std::string slice_value(TrafficDimension dimension, std::uint64_t key, std::stri
   return text;
 }
 
+std::uint64_t tallied_micros(Duration time) {
+  return static_cast<std::uint64_t>(std::chrono::round<microseconds>(time).count());
+}
+
+void add_slice_times(model::TrafficSlice& slice, const TalliedTimes& times) {
+  const auto dimension = static_cast<TrafficDimension>(slice.dimension);
+  if (dimension == TrafficDimension::Zone) return;
+  add_slice_count(slice, SliceCount::Timed, times.timed);
+  add_slice_count(slice, SliceCount::Micros, tallied_micros(times.time));
+  if (dimension == TrafficDimension::CallerHost) return;
+  add_slice_count(slice, SliceCount::Replies, times.replies);
+  add_slice_count(slice, SliceCount::ErrorReplies, times.error_replies);
+}
+
+void add_round_trip(model::TrafficSlice& slice, Duration round_trip) {
+  add_slice_count(slice, SliceCount::RoundTrips, 1);
+  add_slice_count(slice, SliceCount::RoundTripMicros, tallied_micros(round_trip));
+}
+
 }  // namespace
+
+void TalliedTimes::add(const TalliedTimes& more) {
+  timed += more.timed;
+  time += more.time;
+  replies += more.replies;
+  error_replies += more.error_replies;
+}
 
 TalliedInstance::TalliedInstance(const ServiceName& name, const MeshEndpoint* endpoint) : service(&name) {
   if (endpoint == nullptr) return;
   node_id = endpoint->node_id.text();
   id = endpoint->instance_id;
   zone = endpoint->zone;
+  if (!endpoint->local && endpoint->native_address.port == 0 && !name.is_remote()) agent = &endpoint->mesh;
 }
 
 void CallTally::Counts::add(bool error, std::size_t bucket) {
@@ -76,6 +103,7 @@ model::TrafficSlice CallTally::Counts::slice(TrafficDimension dimension, std::st
   out.latencies.assign(latencies.begin(), latencies.end());
   while (!out.latencies.empty() && out.latencies.back() == 0) out.latencies.pop_back();
   add_slice_count(out, SliceCount::ClientErrors, client_errors);
+  add_slice_times(out, times);
   return out;
 }
 
@@ -85,7 +113,13 @@ void CallTally::count(const TalliedCall& call) {
   const model::CallEnd& end = call.end;
   const bool error = call.result != model::CallResult::Succeeded;
   const std::size_t bucket = end.http ? traffic_latency_bucket(end.took) : kBuckets;
-  pair->total.add(error, bucket);
+  const auto add = [&](Counts& counts, Duration tallied) {
+    counts.add(error, bucket);
+    if (!end.http || end.took > kTimedRequestMax) return;
+    ++counts.times.timed;
+    counts.times.time += std::max(end.took - tallied, Duration{});
+  };
+  add(pair->total, call.tallied);
   pair->has_direct_calls = pair->has_direct_calls || call.direct;
   if (call.via_gateway || (call.direct && end.http)) {
     ++pair->extra.requests;
@@ -96,10 +130,10 @@ void CallTally::count(const TalliedCall& call) {
   } else if (call.result == model::CallResult::Failed && lacks_error_status(end)) {
     ++pair->extra.failed;
   }
-  if (!call.instance.id.empty()) instance_row(*pair, call.instance, error).counts.add(error, bucket);
+  if (!call.instance.id.empty()) add(instance_row(*pair, call.instance, error).counts, call.tallied);
   if (!call.subset.empty())
     row(pair->subsets, xxh3_64(call.subset), error, call.subset).counts.add(error, bucket);
-  if (!call.path.empty()) path_row(*pair, call, error).counts.add(error, bucket);
+  if (!call.path.empty()) add(path_row(*pair, call, error).counts, {});
   if (end.http) row(pair->statuses, status_key(end), error).counts.add(error, bucket);
   if (has_reason_slice(end.reason))
     row(pair->reasons, static_cast<std::uint64_t>(end.reason), error).counts.add(error, bucket);
@@ -120,15 +154,28 @@ void CallTally::count_client_error(Pair& pair, const TalliedCall& call) {
 }
 
 void CallTally::count_in_flight(const CallerName& source, const ServiceName& destination,
-                                const TalliedInstance& instance, const TalliedFlight& flight) {
+                                const TalliedInstance& instance, const TalliedFlight& flight,
+                                Duration waited) {
   Pair* pair = find_pair(source, destination);
   if (pair == nullptr) return;
-  const Row& found = instance_row(*pair, instance, flight.stuck != 0);
+  Row& found = instance_row(*pair, instance, flight.stuck != 0);
+  pair->total.times.time += waited;
+  found.counts.times.time += waited;
   if (!found.location) return;  // beyond the limit
   pair->has_flights = true;
   found.location->flight.stuck += flight.stuck;
   found.location->flight.sent += flight.sent;
   found.location->flight.received += flight.received;
+}
+
+void CallTally::count_turns(const CallerName& source, const ServiceName& destination,
+                            const TalliedInstance& instance, const TalliedTimes& times, bool direct) {
+  Pair* pair = find_pair(source, destination);
+  if (pair == nullptr) return;
+  pair->has_direct_calls = pair->has_direct_calls || direct;
+  pair->total.times.add(times);
+  pair->turns += times.timed;
+  if (!instance.id.empty()) instance_row(*pair, instance, times.error_replies != 0).counts.times.add(times);
 }
 
 bool CallTally::has_calls() const {
@@ -200,6 +247,7 @@ CallTally::Row& CallTally::instance_row(Pair& pair, const TalliedInstance& insta
   found.location->service = *instance.service;  // once per report, since a host may change its zone
   found.location->node_id = instance.node_id;
   found.location->zone = instance.zone;
+  found.location->agent = instance.agent != nullptr ? *instance.agent : net::Address{};
   return found;
 }
 
@@ -228,6 +276,7 @@ std::vector<model::PairCounts> CallTally::take(const ProxySnapshot& snapshot) {
     if (!idle) taken.push_back(list(pair, snapshot));
     pair.total = {};
     pair.extra = {};
+    pair.turns = 0;
     pair.has_direct_calls = false;
     pair.has_flights = false;
     // A path's first 4xx needs a row that exists, or it looks like a scan. Half of the rows may wait for one.
@@ -273,17 +322,26 @@ model::PairCounts CallTally::list(const Pair& pair, const ProxySnapshot& snapsho
   out.counts[model::TrafficColumn::NotConnected] = pair.extra.not_connected;
   out.counts[model::TrafficColumn::Denied] = pair.extra.denied;
   std::ranges::copy(pair.total.latencies, &out.counts[model::TrafficColumn::Latency]);
-  list_instances(pair, snapshot, out);
+  const TalliedTimes& times = pair.total.times;
+  out.counts[model::TrafficColumn::Timed] = times.timed;
+  out.counts[model::TrafficColumn::Micros] = tallied_micros(times.time);
+  out.counts[model::TrafficColumn::Replies] = times.replies;
+  out.counts[model::TrafficColumn::ErrorReplies] = times.error_replies;
+  out.counts[model::TrafficColumn::Turns] = pair.turns;
+  model::TrafficSlice caller = pair.total.slice(TrafficDimension::CallerHost, snapshot.node_name);
+  caller.retried = 0;
+  list_instances(pair, snapshot, out, caller);
   list_values(pair.subsets, TrafficDimension::Subset, out);
   list_values(pair.paths, TrafficDimension::Path, out);
   list_values(pair.statuses, TrafficDimension::Status, out);
   list_values(pair.reasons, TrafficDimension::Reason, out);
-  if (!pair.source.is_remote() && !pair.has_direct_calls && pair.total.calls != 0)
-    out.slices.emplace_back(pair.total.slice(TrafficDimension::CallerHost, snapshot.node_name)).retried = 0;
+  if (!pair.source.is_remote() && !pair.has_direct_calls && (caller.calls != 0 || !times.empty()))
+    out.slices.push_back(std::move(caller));
   return out;
 }
 
-void CallTally::list_instances(const Pair& pair, const ProxySnapshot& snapshot, model::PairCounts& out) {
+void CallTally::list_instances(const Pair& pair, const ProxySnapshot& snapshot, model::PairCounts& out,
+                               model::TrafficSlice& caller) {
   bool has_zones = false;
   for (const auto& [key, instance] : pair.instances.rows) {
     const Counts& counts = instance.counts;
@@ -302,8 +360,14 @@ void CallTally::list_instances(const Pair& pair, const ProxySnapshot& snapshot, 
     const net::SentSegments link = links_.take({pair.source, location.service, location.node_id});
     add_slice_count(slice, SliceCount::Segments, link.total);
     add_slice_count(slice, SliceCount::Retransmits, link.retransmitted);
+    const auto round_trip =
+        location.agent.port == 0 ? std::nullopt : links_.round_trip({location.node_id, host, location.agent});
+    if (round_trip) {
+      add_round_trip(slice, *round_trip);
+      add_round_trip(caller, *round_trip);
+    }
     out.slices.push_back(std::move(slice));
-    if (location.zone.empty() || counts.empty()) continue;
+    if (location.zone.empty() || !counts.has_calls()) continue;
     out.slices.push_back(counts.slice(TrafficDimension::Zone, location.zone));
     has_zones = true;
   }
@@ -312,7 +376,7 @@ void CallTally::list_instances(const Pair& pair, const ProxySnapshot& snapshot, 
   const std::string value(model::kOtherSlices);
   out.slices.push_back(other.slice(TrafficDimension::Instance, value));
   out.slices.push_back(other.slice(TrafficDimension::Host, value));
-  if (has_zones) out.slices.push_back(other.slice(TrafficDimension::Zone, value));
+  if (has_zones && other.has_calls()) out.slices.push_back(other.slice(TrafficDimension::Zone, value));
 }
 
 void CallTally::list_values(const Dimension& values, TrafficDimension dimension, model::PairCounts& out) {

@@ -19,6 +19,7 @@ inline constexpr std::size_t kTalliedValuesMax = 64;      // per pair and other 
 inline constexpr std::size_t kTalliedRowsMax = 16'384;    // per worker
 
 inline constexpr Duration kStuckCallTime = seconds(5);       // without response headers
+inline constexpr Duration kTimedRequestMax = minutes(5);     // a longer request is a stream, and is not timed
 inline constexpr std::size_t kTalliedConnectionsMax = 8192;  // inspected per worker and report
 
 // The instance that a call or an attempt went to. Empty if there was none.
@@ -30,6 +31,7 @@ struct TalliedInstance {
   std::string_view node_id;
   std::string_view id;
   std::string_view zone;
+  const net::Address* agent = nullptr;  // set if the call went to the agent of another host in this site
 };
 
 struct TalliedCall {
@@ -45,6 +47,7 @@ struct TalliedCall {
   std::uint64_t sent = 0;
   std::uint64_t received = 0;
   bool direct = false;  // to a direct port, so no source agent counts it
+  Duration tallied{};   // the part of its time that count_in_flight() has had
 };
 
 // A connection to a direct port that has ended. The bytes of HTTP requests are counted with those.
@@ -52,6 +55,17 @@ struct TalliedConnection {
   model::ReasonCode reason = model::ReasonCode::Connected;
   std::uint64_t sent = 0;
   std::uint64_t received = 0;
+};
+
+// As in model::TrafficColumn.
+struct TalliedTimes {
+  std::uint64_t timed = 0;
+  Duration time{};
+  std::uint64_t replies = 0;
+  std::uint64_t error_replies = 0;
+
+  void add(const TalliedTimes& more);
+  [[nodiscard]] bool empty() const { return timed == 0 && time == Duration{} && replies == 0; }
 };
 
 // The state of open connections and requests when a report is taken.
@@ -78,12 +92,15 @@ class CallTally {
   [[nodiscard]] bool count_open(const CallerName& source, const ServiceName& destination);
   void count_closed(const CallerName& source, const ServiceName& destination);
   void count_direct(const CallerName& source, const ServiceName& destination, const TalliedConnection& ended);
+  // `waited` is the time of an HTTP request since the previous report.
   void count_in_flight(const CallerName& source, const ServiceName& destination,
-                       const TalliedInstance& instance, const TalliedFlight& flight);
+                       const TalliedInstance& instance, const TalliedFlight& flight, Duration waited = {});
+  void count_turns(const CallerName& source, const ServiceName& destination, const TalliedInstance& instance,
+                   const TalliedTimes& times, bool direct);
   [[nodiscard]] LinkTally& links() { return links_; }
   [[nodiscard]] bool has_calls() const;  // since take(), ended or in flight
 
-  // The slices and the Calls, Errors and latency columns since the previous call. A pair may have several
+  // The slices and the columns from Latency on, since the previous call. A pair may have several
   // slices with the same value, which the caller adds up.
   [[nodiscard]] std::vector<model::PairCounts> take(const ProxySnapshot& snapshot);
 
@@ -95,15 +112,18 @@ class CallTally {
     std::uint32_t retried = 0;
     std::uint32_t client_errors = 0;
     std::array<std::uint32_t, kBuckets> latencies{};
+    TalliedTimes times;
 
     void add(bool error, std::size_t bucket);  // kBuckets: the call has no latency
-    [[nodiscard]] bool empty() const { return calls == 0 && retried == 0; }
+    [[nodiscard]] bool has_calls() const { return calls != 0 || retried != 0; }
+    [[nodiscard]] bool empty() const { return !has_calls() && times.empty(); }
     [[nodiscard]] model::TrafficSlice slice(model::TrafficDimension dimension, std::string value) const;
   };
   struct Location {
     ServiceName service;
     std::string node_id;
     std::string zone;
+    net::Address agent;  // port 0: none
     TalliedFlight flight;
   };
   struct Row {
@@ -135,6 +155,7 @@ class CallTally {
     ServiceName destination;
     Counts total;
     ExtraCounts extra;
+    std::uint64_t turns = 0;
     std::size_t open = 0;
     bool has_direct_calls = false;  // their callers may be on any host
     bool has_flights = false;
@@ -147,7 +168,9 @@ class CallTally {
   [[nodiscard]] Row& instance_row(Pair& pair, const TalliedInstance& instance, bool error);
   [[nodiscard]] Row& path_row(Pair& pair, const TalliedCall& call, bool error);
   void count_client_error(Pair& pair, const TalliedCall& call);
-  void list_instances(const Pair& pair, const ProxySnapshot& snapshot, model::PairCounts& out);
+  // Adds the round trips to `caller` too.
+  void list_instances(const Pair& pair, const ProxySnapshot& snapshot, model::PairCounts& out,
+                      model::TrafficSlice& caller);
   static void list_values(const Dimension& values, model::TrafficDimension dimension, model::PairCounts& out);
   [[nodiscard]] model::PairCounts list(const Pair& pair, const ProxySnapshot& snapshot);
   void reset(Dimension& dimension);

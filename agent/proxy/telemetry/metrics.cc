@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "agent/proxy/telemetry/turn_meter.h"
 #include "model/peering/qualified_name.h"
 
 namespace mesh::proxy {
@@ -108,6 +109,13 @@ ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
           "Time from the last byte of an HTTP request to the response headers, for outbound requests that succeeded on the first attempt, "
           "split into mesh (the agents), application and network (the remainder).",
           {"source", "destination", "part"}, 3 * kPairSeriesMax), tax_scale())),
+      turn_seconds(registry.histograms(pairs("meshd_proxy_turn_seconds", "Response time on TCP connections that do not carry HTTP: from the client's bytes to the server's next byte."),
+                                       HistogramScale::latency())),
+      replies(registry.counters(pairs("meshd_proxy_replies_total", "Replies of Redis and PostgreSQL, by result: ok or error. Connections with the application's own TLS are not counted.", {"result"}))),
+      round_trips(registry.histograms(expiring(
+          "meshd_proxy_round_trip_seconds",
+          "Network round trip to the hosts that this host calls, sampled with each traffic report.",
+          {"node"}, kSeriesMaxDefault), {.bounds = {1'000'000, 10'000'000, 100'000'000}, .raw_per_unit = 1e9})),
       grpc_calls(registry.counters(pairs("meshd_proxy_grpc_calls_total", "Completed gRPC calls, by gRPC status.", {"code"}))),
       http_retries(registry.counters(expiring(
           "meshd_proxy_http_retries_total",
@@ -239,6 +247,7 @@ void WorkerMetrics::set_up(Direction direction, Duration took) const { side(dire
 void WorkerMetrics::forget_handles() {
   pairs_.clear();
   http_.clear();
+  turns_.clear();
   closed_.clear();
   tcp_calls_.clear();
   audited_.clear();
@@ -255,6 +264,11 @@ PairHandles WorkerMetrics::pair(Direction direction, const std::string& source, 
 std::shared_ptr<HttpHandles> WorkerMetrics::http(Direction direction, const std::string& source, const std::string& destination) {
   return remembered(http_, key_of(direction, source, destination),
                     [&] { return std::make_shared<HttpHandles>(metrics_, direction, source, destination, pair(direction, source, destination)); });
+}
+
+std::shared_ptr<TurnHandles> WorkerMetrics::turns(Direction direction, const std::string& source, const std::string& destination) {
+  return remembered(turns_, key_of(direction, source, destination),
+                    [&] { return std::make_shared<TurnHandles>(metrics_, direction, source, destination); });
 }
 
 HttpHandles::HttpHandles(const ProxyMetrics& metrics, Direction direction, std::string source, std::string destination, PairHandles pair)

@@ -31,6 +31,8 @@ inline constexpr std::size_t kPairSeriesMax = 2'000;     // per family, over all
 inline constexpr std::size_t kPairHandlesMax = 4'096;    // remembered per worker; more: looked up anew
 inline constexpr Duration kSeriesExpiry = hours(1);      // a series that nothing uses goes after one to three of these
 
+class TurnHandles;
+
 struct ProxyMetrics {
   explicit ProxyMetrics(MetricRegistry& registry);
 
@@ -54,6 +56,9 @@ struct ProxyMetrics {
   CounterFamily http_failures;       // direction, source, destination, reason
   HistogramFamily http_seconds;      // direction, source, destination: from its head to the end of its answer
   HistogramFamily http_times;        // source, destination, part: mesh, application, network
+  HistogramFamily turn_seconds;      // direction, source, destination
+  CounterFamily replies;             // direction, source, destination, result
+  HistogramFamily round_trips;       // node
   CounterFamily grpc_calls;          // direction, source, destination, code
   CounterFamily http_retries;        // destination, granted
   CounterFamily http_hedged;         // destination, answered
@@ -141,6 +146,7 @@ class WorkerMetrics {
   void set_up(Direction direction, Duration took) const;
   [[nodiscard]] PairHandles pair(Direction direction, const std::string& source, const std::string& destination);
   [[nodiscard]] std::shared_ptr<HttpHandles> http(Direction direction, const std::string& source, const std::string& destination);
+  [[nodiscard]] std::shared_ptr<TurnHandles> turns(Direction direction, const std::string& source, const std::string& destination);
   // So that series which no connection uses may expire.
   void forget_handles();
   [[nodiscard]] const ProxyMetrics& families() const { return metrics_; }
@@ -162,6 +168,7 @@ class WorkerMetrics {
   Side sides_[2];
   std::unordered_map<std::string, PairHandles> pairs_;
   std::unordered_map<std::string, std::shared_ptr<HttpHandles>> http_;
+  std::unordered_map<std::string, std::shared_ptr<TurnHandles>> turns_;
   std::unordered_map<std::string, Counter> closed_;
   std::unordered_map<std::string, Counter> tcp_calls_;
   std::unordered_map<std::string, Counter> audited_;

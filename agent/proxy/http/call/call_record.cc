@@ -19,6 +19,12 @@ void CallRecord::on_client_closed(MonoTime now) {
         static_cast<std::uint32_t>(std::min<std::int64_t>(to_millis(now - arrived_at_), UINT32_MAX));
 }
 
+Duration CallRecord::tally_until(Duration age) {
+  const Duration before = tallied();
+  tallied_ms_ = static_cast<std::uint32_t>(to_millis(std::max(age, before)));
+  return tallied() - before;
+}
+
 model::CallEnd CallRecord::conclude(model::CallEnd end) const {
   if (abandoned_ms_ != 0) [[unlikely]] {
     if (!broke_off(end.reason) && !refusal_ && end.status < 500 &&

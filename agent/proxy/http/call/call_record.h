@@ -35,6 +35,10 @@ class CallRecord {
     response_headers_ = std::make_unique<net::HttpHeaders>(headers);
   }
 
+  // Notes that reports include its time up to `age`, in whole milliseconds. Returns the part that is new.
+  [[nodiscard]] Duration tally_until(Duration age);
+  [[nodiscard]] Duration tallied() const { return milliseconds(tallied_ms_); }
+
   // Corrects how the request ended in this agent by what has been recorded.
   [[nodiscard]] model::CallEnd conclude(model::CallEnd end) const;
 
@@ -50,6 +54,7 @@ class CallRecord {
   std::unique_ptr<FailedAttempt> failed_;               // only if the worker's CallTally is enabled
   std::unique_ptr<net::HttpHeaders> response_headers_;  // only while tapped
   std::uint32_t abandoned_ms_ = 0;                      // after the arrival; 0: the client has not left
+  std::uint32_t tallied_ms_ = 0;
   std::optional<model::ReasonCode> refusal_;
 };
 

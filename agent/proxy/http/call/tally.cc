@@ -56,16 +56,21 @@ void tally_call(const HttpCalls& calls, const HttpCall& call, const model::CallE
   if (via_gateway) instance.service = backend;
   calls.worker().call_tally().count({from.source, via_gateway ? *instance.service : from.destination, end,
                                      result, instance, instances.subset(), call.request().path, via_gateway,
-                                     call.sent(), call.received(), from.direct != nullptr});
+                                     call.sent(), call.received(), from.direct != nullptr,
+                                     call.record().tallied()});
 }
 
-void tally_if_stuck(const HttpCalls& calls, const HttpCall& call) {
+void tally_if_waiting(const HttpCalls& calls, HttpCall& call) {
   if (call.status() != 0 || !call.instances().has_chosen() || !call.has_whole_request()) return;
-  if (calls.worker().loop().now() - call.record().received_at() < kStuckCallTime) return;
+  const MonoTime now = calls.worker().loop().now();
+  const bool stuck = now - call.record().received_at() >= kStuckCallTime;
+  const Duration waited =
+      call.record().tally_until(std::min(now - call.record().arrived_at(), kTimedRequestMax));
+  if (!stuck && waited == Duration{}) return;
   const HttpOrigin& from = calls.origin();
-  calls.worker().call_tally().count_in_flight(from.source,
-                                              calls.at_gateway() ? call.service() : from.destination,
-                                              {call.service(), &call.instances().endpoint()}, {.stuck = 1});
+  calls.worker().call_tally().count_in_flight(
+      from.source, calls.at_gateway() ? call.service() : from.destination,
+      {call.service(), &call.instances().endpoint()}, {.stuck = stuck ? 1U : 0U}, waited);
 }
 
 void tally_retry(const HttpCalls& calls, const CallRecord::FailedAttempt& failed) {

@@ -18,8 +18,8 @@ class HttpCalls;
 // Adds an ended request, if this host reports it. `backend` is null without a gateway.
 void tally_call(const HttpCalls& calls, const HttpCall& call, const model::CallEnd& end,
                 model::CallResult result, const ServiceName* backend);
-// Adds an outbound request if it has waited long for a response.
-void tally_if_stuck(const HttpCalls& calls, const HttpCall& call);
+// Adds the time so far of an outbound request that waits for its response, and whether it is stuck.
+void tally_if_waiting(const HttpCalls& calls, HttpCall& call);
 void tally_retry(const HttpCalls& calls, const CallRecord::FailedAttempt& failed);
 
 }  // namespace mesh::proxy

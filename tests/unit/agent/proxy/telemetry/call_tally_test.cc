@@ -155,7 +155,7 @@ TEST_CASE("a link counts each socket's growth, also when its descriptor is reuse
   const TalliedLink link{source, service, "node"};
   LinkTally links;
   const auto report = [&](net::SentSegments counters) {
-    links.add(link, 5, counters);
+    links.add(link, 5, {counters});
     const net::SentSegments growth = links.take(link);
     links.end_report();
     return fmt::format("{} {}", growth.total, growth.retransmitted);
