@@ -55,10 +55,19 @@ std::vector<MeshEndpoint> selected_endpoints(const ProxySnapshot& snapshot, cons
   return matches;
 }
 
-std::optional<model::InstanceBlock> block_of(const ProxySnapshot& snapshot, const std::string& service) {
+// 0 if the service has no route.
+std::uint32_t routed_address_of(const ProxySnapshot& snapshot, const std::string& service) {
   for (const auto& [address, route] : *snapshot.routes)
-    if (route.service == service) return model::InstanceBlock::of_service(address.ip.v4_value());
-  return std::nullopt;
+    if (route.service == service) return address.ip.v4_value();
+  return 0;
+}
+
+std::string missing_address_fix(const model::AddressedInstance& instance, const model::ServiceKey& service) {
+  if (!service.is_local()) return "change the instance's ID, split the service, or import fewer services";
+  if (instance.stored == model::kNoAddressLeft)
+    return "the instance addresses are used up; remove unused instances, and deregister and register this "
+           "one after their quarantine";
+  return "upgrade the hosts that 'meshctl rollout' lists, then deregister the instance and register it again";
 }
 
 std::string suggest_names(const ProxySnapshot& snapshot, const model::ServiceKey& service,
@@ -207,13 +216,12 @@ std::optional<InstanceQuestion> about_instance(const ProxySnapshot& snapshot,
                   fmt::format("matches {} instances of {}, so it does not resolve", matches.size(), service),
                   suggest_names(snapshot, name->service, matches.empty() ? all : matches));
 
-  std::vector<model::InstanceHash> keys(all.size());
-  std::ranges::transform(all, keys.begin(), hash_of);
-  const auto block = block_of(snapshot, service);
-  const auto address = block ? block->address_of(hash_of(matches.front()), keys) : std::nullopt;
+  const model::AddressedInstance instance = addressed_endpoints(matches).front();
+  const auto address =
+      model::address_of_instance(routed_address_of(snapshot, service), instance, addressed_endpoints(all));
   if (!address)
     return report(model::FindingLevel::Error, "has no address, so it does not resolve",
-                  block ? "change the instance's ID, or split the service" : "remove unused services");
+                  missing_address_fix(instance, name->service));
   if (const std::size_t colon = question.destination.find(':'); colon != std::string::npos) {
     const auto dialed =
         net::Address::parse(net::IpAddress::v4(*address).to_string() + question.destination.substr(colon));

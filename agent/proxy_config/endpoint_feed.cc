@@ -60,6 +60,7 @@ std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const m
   MeshEndpoint endpoint;
   endpoint.node_id = view.node->id;
   endpoint.instance_id = view.instance->id;
+  endpoint.stored_address = view.instance->mesh_address;
   if (ip.ok()) endpoint.mesh = net::Address{*ip, view.node->mesh_port};
   const std::uint64_t silent = local ? 0 : silent_since(view);
   endpoint.weight = weight_of(view, local || silent != 0);
@@ -327,6 +328,8 @@ void EndpointFeed::update(const model::Catalog& catalog, const model::Node& own,
     next.endpoints = std::make_shared<const proxy::EndpointTable>(endpoints_);
   if (!unloaded_.same_version(*next.unloaded))
     next.unloaded = std::make_shared<const proxy::UnloadedServices>(unloaded_);
+  if (!catalog.chunk_owners().same_version(*next.chunk_owners))
+    next.chunk_owners = std::make_shared<const model::ChunkOwners>(catalog.chunk_owners());
 }
 
 std::set<std::string> EndpointFeed::affected_services(const model::Catalog& catalog,

@@ -13,8 +13,8 @@ namespace mesh::agent {
 
 class EndpointFeed {
  public:
-  // Sets next.endpoints and next.unloaded. The catalog need not descend from the previous one.
-  // While `offline`, this host's own services use the instances that a partial catalog happens to have.
+  // Sets next.endpoints, next.unloaded and next.chunk_owners. The catalog need not descend from the previous
+  // one. While `offline`, this host's own services use the instances that a partial catalog happens to have.
   void update(const model::Catalog& catalog, const model::Node& own, bool offline,
               proxy::ProxySnapshot& next);
 

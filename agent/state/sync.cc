@@ -17,6 +17,7 @@ namespace {
 template <class Row>
 bool same_row(const Row& wanted, const Row& present) {
   Row bare = present;
+  if constexpr (std::is_same_v<Row, model::ServiceInstance>) bare.mesh_address = 0;
   bare.create_index = 0;
   bare.modify_index = 0;
   return bare == wanted;

@@ -59,7 +59,7 @@ std::span<const TableDescriptor> table_descriptors() {
       {kTableQuotas, "quotas", Audience::Servers, OnRestore::Keep},
       {kTableKvTombstones, "kv-tombstones", Audience::Servers, OnRestore::Keep},
       {kTableSilences, "silences", Audience::Servers, OnRestore::Keep},
-      {kTableAddressHolds, "address-holds", Audience::Servers, OnRestore::Replace},
+      {kTableAddressHolds, "address-holds", Audience::Servers, OnRestore::Keep},
   };
   static_assert(std::size(kAll) == kTableLast.value());
   return kAll;

@@ -97,6 +97,7 @@ void put_instance(Transaction& tx, model::ServiceInstance instance, const model:
   if (instance.id.empty()) instance.id = instance.name;
   const model::ServiceInstance* existing = tx.catalog().instance(node_id, instance.id);
   if (existing != nullptr && is_of_agent(tx, *existing)) instance.owner = model::Owner::Agent;  // whoever overrides its tags
+  instance.mesh_address = existing == nullptr ? model::kDerivedAddress : existing->mesh_address;
   const bool as_before = existing == nullptr || (existing->name == instance.name && existing->ports == instance.ports);
   if (!as_before) services.insert(model::fold_name(existing->name));
   if (!as_before || !fits_mesh_name(tx.catalog(), instance)) services.insert(model::fold_name(instance.name));

@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/mutant.h"
 #include "server/fsm/apply.h"
+#include "server/fsm/instance_addresses.h"
 #include "server/state/transaction.h"
 
 namespace mesh::server {
@@ -59,6 +60,8 @@ raft::ApplyResult StateMachine::apply(raft::Index index, ByteView payload) {
   if (applied.ok() && !certain) update_mesh_gateways(attempt);
   if (applied.ok() && !certain) record_history(attempt, state_, command->by);
   if (applied.ok() && !certain) raise_entry_indexes(attempt, state_, *command);  // not part of the history
+  if (applied.ok() && command->restore()) hold_replaced_addresses(attempt, state_.catalog());
+  else if (applied.ok() && !certain) update_instance_addresses(attempt, state_.catalog());
   Transaction tx = applied.ok() ? std::move(attempt) : Transaction(std::move(state_), origin);
   state_ = State();
   const model::CommandResult result = result_of(applied, index.value());

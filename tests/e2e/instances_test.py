@@ -88,7 +88,8 @@ class Test(CapturingMesh):
         if self.steering == "nftables":
             return common
         return [*common, self.subsets_do_not_apply, self.routes_apply, self.explain,
-                self.restart_and_replacement, self.from_a_container, self.from_a_peer, self.deregistration]
+                self.restart_and_replacement, self.from_a_container, self.from_a_peer, self.deregistration,
+                self.stored_addresses]
 
     def call(self, address, port, host=None, inside=None):
         command = [PYTHON, "-c", CLIENT, address, str(port), str(REPEATS)]
@@ -273,6 +274,25 @@ class Test(CapturingMesh):
         eventually("the name is gone", lambda: self.client.lacks_address(self.members[1].name))
         eventually("its address has no route", lambda: self.call(self.addresses["one"], 7000) == ["reset"])
         self.expect_own_responses(self.members[2], [self.addresses["two:b"]])
+
+    def stored_addresses(self):
+        """In a service with more than 256 instances, each new one gets an address from a chunk."""
+        crowd = [{"name": "crowd", "id": f"idle-{i}", "port": 10000 + i} for i in range(257)]
+        configure(self.backend, *crowd)
+        self.backend.ctl("reload")
+        self.server.ctl("intentions", "allow", "app", "crowd")
+        eventually("the idle instances", lambda: len(self.server.http.get("/v1/catalog/service/crowd")) == 257)
+        late = self.members[1:]
+        configure(self.backend, *crowd, *({**member.definition(), "name": "crowd"} for member in late))
+        self.backend.ctl("reload")
+        for member in late:
+            name = member.name.replace(".store.", ".crowd.")
+            address = resolve(self.server, name)
+            expect(address.startswith("127.164."), address)
+            self.await_own_responses(member, address)  # the client's agent has only the name's row
+            self.expect_own_responses(member, [name])
+            reverse = self.server.dig(".".join(reversed(address.split("."))) + ".in-addr.arpa", "PTR")
+            expect(reverse == [name + "."], reverse)
 
 
 if __name__ == "__main__":

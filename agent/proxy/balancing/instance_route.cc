@@ -12,10 +12,6 @@ namespace {
 // Below the first address that the servers assign.
 constexpr net::Address kUnroutedAddress{net::IpAddress::v4(net::kMeshNetwork + 1), 1};
 
-std::optional<model::InstanceBlock> block_containing(const net::IpAddress& ip) {
-  return ip.is_v4() ? model::InstanceBlock::containing(ip.v4_value()) : std::nullopt;
-}
-
 // Several instances have the same registered address if several hosts forward to one external machine.
 std::optional<InstanceRoute> captured_route(const ServiceEndpoints& service, const net::IpAddress& service_ip,
                                             const net::Address& dialed) {
@@ -30,13 +26,12 @@ std::optional<InstanceRoute> captured_route(const ServiceEndpoints& service, con
 }
 
 // Clustered applications advertise the port that they listen on, so it precedes the service's mesh ports.
-std::optional<InstanceRoute> named_route(const ServiceEndpoints& service, const model::InstanceBlock& block,
-                                         const net::Address& dialed, const Route* by_mesh_port) {
+std::optional<InstanceRoute> named_route(const ServiceEndpoints& service, const net::Address& dialed,
+                                         const Route* by_mesh_port) {
   const auto main_ports = service.ports.find("");
   if (main_ports == service.ports.end()) return std::nullopt;
-  std::vector<model::InstanceHash> keys(main_ports->second.size());
-  std::ranges::transform(main_ports->second, keys.begin(), hash_of);
-  const auto owner = block.owner_of(dialed.ip.v4_value(), keys);
+  const auto owner =
+      model::instance_at_address(dialed.ip.v4_value(), addressed_endpoints(main_ports->second));
   if (!owner) return std::nullopt;
   std::optional<InstanceRoute> route;
   for (const auto& [port, endpoints] : service.ports) {
@@ -58,10 +53,23 @@ net::Address direct_capture_address(const net::IpAddress& service, const net::Ad
           static_cast<std::uint16_t>(1 + ((hash >> 32) % 65535))};
 }
 
+std::optional<net::IpAddress> find_block_service_ip(const ProxySnapshot& snapshot, const net::IpAddress& ip) {
+  const auto service =
+      ip.is_v4() ? model::service_address_for(ip.v4_value(), *snapshot.chunk_owners) : std::nullopt;
+  return service ? std::optional(net::IpAddress::v4(*service)) : std::nullopt;
+}
+
+std::vector<model::AddressedInstance> addressed_endpoints(const std::vector<MeshEndpoint>& endpoints) {
+  std::vector<model::AddressedInstance> all;
+  all.reserve(endpoints.size());
+  for (const MeshEndpoint& endpoint : endpoints) all.push_back({hash_of(endpoint), endpoint.stored_address});
+  return all;
+}
+
 const ServiceName* find_block_service(const ProxySnapshot& snapshot, const net::IpAddress& ip) {
-  const auto block = block_containing(ip);
-  if (!block) return nullptr;
-  const net::Address first{net::IpAddress::v4(block->service_address()), 0};
+  const auto service_ip = find_block_service_ip(snapshot, ip);
+  if (!service_ip) return nullptr;
+  const net::Address first{*service_ip, 0};
   const auto found = snapshot.routes->lower_bound(first);
   if (found == snapshot.routes->end()) return nullptr;
   const auto& [address, route] = *found;
@@ -70,12 +78,11 @@ const ServiceName* find_block_service(const ProxySnapshot& snapshot, const net::
 
 std::optional<InstanceRoute> find_instance_route(const ProxySnapshot& snapshot, const std::string& service,
                                                  const net::Address& dialed) {
-  const auto block = block_containing(dialed.ip);
+  const auto service_ip = find_block_service_ip(snapshot, dialed.ip);
   const auto endpoints = find_endpoints(snapshot, service);
-  if (!block || endpoints == nullptr) return std::nullopt;
-  const net::IpAddress service_ip = net::IpAddress::v4(block->service_address());
-  if (auto route = captured_route(*endpoints, service_ip, dialed)) return route;
-  return named_route(*endpoints, *block, dialed, find_route(snapshot, {service_ip, dialed.port}));
+  if (!service_ip || endpoints == nullptr) return std::nullopt;
+  if (auto route = captured_route(*endpoints, *service_ip, dialed)) return route;
+  return named_route(*endpoints, dialed, find_route(snapshot, {*service_ip, dialed.port}));
 }
 
 std::shared_ptr<const model::RouteWay> pinned_way(const model::RouteChain::Rule& rule,

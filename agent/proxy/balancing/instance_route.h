@@ -1,11 +1,12 @@
 // Connections that are addressed to one instance instead of its service: to an instance's mesh address, or by
 // capture with DialedDirectly or of a secondary address. Both arrive at an address in the service's
-// model::InstanceBlock. Pure; any thread.
+// model::InstanceBlock, or the former in one of its chunks. Pure; any thread.
 #pragma once
 
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "agent/proxy/snapshot/snapshot.h"
 #include "model/service/instance_name.h"
@@ -25,7 +26,15 @@ struct InstanceRoute {
 [[nodiscard]] net::Address direct_capture_address(const net::IpAddress& service,
                                                   const net::Address& registered);
 
-// The service whose block contains the address, or null. The service need not be loaded.
+// The mesh address of the service whose block or chunk contains `ip`.
+[[nodiscard]] std::optional<net::IpAddress> find_block_service_ip(const ProxySnapshot& snapshot,
+                                                                  const net::IpAddress& ip);
+
+// `endpoints` are those of a service's main port.
+[[nodiscard]] std::vector<model::AddressedInstance> addressed_endpoints(
+    const std::vector<MeshEndpoint>& endpoints);
+
+// The service whose block or chunk contains the address, or null. The service need not be loaded.
 [[nodiscard]] const ServiceName* find_block_service(const ProxySnapshot& snapshot, const net::IpAddress& ip);
 
 // `service` is the result of find_block_service(). Empty if no loaded instance has the address and port.

@@ -20,19 +20,12 @@ const ServiceName* udp_service_at(const ProxySnapshot& snapshot, const net::IpAd
   return route != nullptr ? &route->service : snapshot.portless->find(ip);
 }
 
-std::optional<net::IpAddress> service_address_of_block(const net::IpAddress& ip) {
-  const auto block = model::InstanceBlock::containing(ip.v4_value());
-  return block ? std::optional(net::IpAddress::v4(block->service_address())) : std::nullopt;
-}
-
-// As find_instance_route(). REQUIRES an address in the service's block.
-std::optional<InstanceRoute> find_udp_instance(const ServiceEndpoints& service, const net::Address& dialed) {
-  const auto block = model::InstanceBlock::containing(dialed.ip.v4_value());
-  if (!block) return std::nullopt;
+// As find_instance_route(). `service_ip` is the result of find_block_service_ip().
+std::optional<InstanceRoute> find_udp_instance(const ServiceEndpoints& service,
+                                               const net::IpAddress& service_ip, const net::Address& dialed) {
   const DirectAddress* best = nullptr;
   for (const DirectAddress& direct : service.udp_direct) {
-    if (direct_capture_address(net::IpAddress::v4(block->service_address()), direct.registered) != dialed)
-      continue;
+    if (direct_capture_address(service_ip, direct.registered) != dialed) continue;
     if (best != nullptr && best->registered != direct.registered) return std::nullopt;  // a hash collision
     if (best == nullptr || direct.preference > best->preference) best = &direct;
   }
@@ -40,9 +33,7 @@ std::optional<InstanceRoute> find_udp_instance(const ServiceEndpoints& service, 
   if (best != nullptr) return InstanceRoute{best->instance, best->port};
   const auto named = service.ports.find("");
   if (named == service.ports.end()) return std::nullopt;
-  std::vector<model::InstanceHash> keys(named->second.size());
-  std::ranges::transform(named->second, keys.begin(), hash_of);
-  const auto owner = block->owner_of(dialed.ip.v4_value(), keys);
+  const auto owner = model::instance_at_address(dialed.ip.v4_value(), addressed_endpoints(named->second));
   if (!owner) return std::nullopt;
   for (const auto& [port, endpoints] : service.udp_ports) {
     const auto endpoint = std::ranges::find(endpoints, *owner, hash_of);
@@ -199,7 +190,8 @@ bool UdpRouter::resend(std::uint32_t id, ByteView payload, std::uint64_t tunnel)
 UdpRouter::Choice UdpRouter::identify_and_choose(const Flow& flow, UdpTarget& asked, Pick pick) {
   const ProxySnapshot& snapshot = *worker_.snapshot();
   const net::Address& mesh = flow.key.mesh;
-  const ServiceName* service = udp_service_at(snapshot, service_address_of_block(mesh.ip).value_or(mesh.ip));
+  const ServiceName* service =
+      udp_service_at(snapshot, find_block_service_ip(snapshot, mesh.ip).value_or(mesh.ip));
   asked.sender = flow.key.sender;
   asked.port = model::udp_port_name(mesh.port);
   if (service != nullptr) asked.called = asked.service = *service;
@@ -240,9 +232,10 @@ UdpRouter::Choice UdpRouter::choose(const Flow& flow, const UdpTarget& asked, Pi
   };
   if (!is_loaded(snapshot, asked.called)) return target_at(asked.called, asked.port);
   InstanceRoute pinned{.port = asked.port};
-  if (service_address_of_block(flow.key.mesh.ip)) {
+  if (const auto service_ip = find_block_service_ip(snapshot, flow.key.mesh.ip)) {
     const auto known = find_endpoints(snapshot, asked.called);
-    const auto found = known == nullptr ? std::nullopt : find_udp_instance(*known, flow.key.mesh);
+    const auto found =
+        known == nullptr ? std::nullopt : find_udp_instance(*known, *service_ip, flow.key.mesh);
     if (!found) return EndReport{ReasonCode::NoRoute, "no instance has the address that was dialed", {}};
     pinned = *found;
   }

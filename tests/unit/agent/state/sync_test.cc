@@ -32,6 +32,18 @@ TEST_CASE("what is missing is registered in one command, then the sync rests") {
   EXPECT(diff(local, servers.catalog()).empty());
 }
 
+TEST_CASE("a stored mesh address is not a difference") {
+  const LocalState local = with_service("web");
+  FakeServers servers;
+  Sync sync(local, Rng(1));
+  settle(sync, servers, kStart, sync.on_replica(kStart, servers.catalog()));
+  model::Catalog catalog = servers.catalog();
+  model::ServiceInstance row = *catalog.instance(kNode, "web");
+  row.mesh_address = 0x7fa40000;
+  REQUIRE(catalog.change({model::kTableInstances, model::key_on_node(kNode, "web"), encode(row)}, catalog.index() + 1).ok());
+  EXPECT(diff(local, catalog).empty());
+}
+
 TEST_CASE("the servers do not get the ingress settings that older ones would drop") {
   model::ServiceDefinition definition;
   definition.name = "edge";
