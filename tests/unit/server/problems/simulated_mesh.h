@@ -196,6 +196,8 @@ class Mesh {
     event.kind = model::EventKind(kind);
     event.name = std::move(name);
     event.action = "changed";
+    if (event.kind.in({"intention", "grant"}) && services.size() == 2)
+      std::tie(event.destination, event.source) = std::tie(services[0], services[1]);
     event.services = std::move(services);
     event.change = 40 + events.size();
     event.undoable = true;
@@ -223,7 +225,8 @@ class Mesh {
     return problems.size();
   }
 
-  void find(const std::string& host, const std::string& check) {
+  void find(const std::string& host, std::string_view name) {
+    const model::CheckName check(name);
     findings.push_back(
         {host, {model::FindingLevel::Error, check, "here", "it is broken", "Repair it."}, now});
   }
@@ -252,7 +255,7 @@ class Mesh {
   WallTime now{hours(500'000)};
 
  private:
-  void instance_event(const char* kind, const char* action, const std::string& host,
+  void instance_event(model::EventKind kind, model::EventAction action, const std::string& host,
                       const std::string& service) {
     const std::string id = fmt::format("{}-{}", service, host);
     events.push_back({now,
@@ -262,6 +265,7 @@ class Mesh {
                       {service},
                       host,
                       fmt::format("Instance {} was {}.", id, action)});
+    events.back().instance = id;
   }
 
   void put(model::TableId table, Bytes key, std::optional<Bytes> value) {
