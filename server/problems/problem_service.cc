@@ -1,6 +1,7 @@
 #include "server/problems/problem_service.h"
 
 #include "base/clock.h"
+#include "model/problems/problem_names.h"
 #include "server/membership/reap_plan.h"
 #include "server/membership/server_status.h"
 #include "server/problems/cluster_problems.h"
