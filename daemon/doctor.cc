@@ -173,7 +173,7 @@ void add_listeners(const proxy::ProxySnapshot& snapshot, agent::DoctorFacts& to)
       to.ports.push_back({.key = "direct_port of " + bind.instance, .protocol = PortProtocol::Tcp, .where = bind.at.address(), .instance = bind.instance});
     else if (!bind.at.is_unix() && bind.conflict.empty())
       to.ports.push_back({.key = fmt::format("{} of {}", bind.ingress != nullptr ? "ingress" : "upstream", bind.owner),
-                          .protocol = PortProtocol::Tcp, .where = bind.at.address()});
+                          .protocol = PortProtocol::Tcp, .where = bind.at.address(), .service = bind.owner});
 }
 
 agent::ServersFact servers_fact(const DoctorSources& from, MonoTime now) {

@@ -26,6 +26,7 @@ struct PortFact {
   bool ours = false;    // looked at
   std::string instance{};  // the ID, for a direct port
   std::string failure{};   // why the proxy has not opened that
+  std::string service{};   // the owner of an ingress or upstream listener
 };
 
 struct ServersFact {

@@ -33,7 +33,7 @@ constexpr Duration kAuthorityEndsError = hours(7 * 24);  // from here on leaves 
 
 Finding of_port(const PortFact& port) {
   const std::string_view protocol = port.protocol == net::PortProtocol::Tcp ? "tcp" : "udp";
-  Place place{"ports", fmt::format("{} {} ({})", protocol, port.where.to_string(), port.key)};
+  Place place{"ports", fmt::format("{} {} ({})", protocol, port.where.to_string(), port.key), {.service = port.service, .instance = port.instance}};
   if (port.ours && !port.failure.empty()) return fault(std::move(place), port.failure, "choose another direct_port or sidecar port");
   if (port.ours) return ok(std::move(place), "the agent is listening");
   if (port.owner.empty()) return fault(std::move(place), "the port is not open", "check that the address belongs to this host; the agent log has the error");
@@ -206,7 +206,7 @@ Finding of_snapshots(const SnapshotsFact& kept, WallTime now) {
 }
 
 Finding of_service(const ServiceFact& service) {
-  Place place{"services", service.id};
+  Place place{"services", service.id, {.instance = service.id}};
   if (service.listens && service.job_on_loopback)
     return fault(std::move(place), fmt::format("a process listens on {}, but Nomad jobs receive no calls on the host's loopback", service.where.to_string()),
                  "if it is the job, make it listen on the node's address, or define its service in conf.d instead");

@@ -50,7 +50,7 @@ Findings ProxyMismatches::update(std::span<const proxy::RecentFailure> failures,
     baselines_.emplace(key, baseline);
     if (failure.last < baseline.fault_from || now - failure.last > kFailureWarningAge) continue;
     out.push_back(fault(
-        {"ingress", fmt::format("{} (ingress of {})", listener, failure.source)},
+        {"ingress", fmt::format("{} (ingress of {})", listener, failure.source), {.service = failure.source}},
         missing ? "every connection from the load balancer fails, because it sends no PROXY protocol header"
                 : "every connection fails, because the sender uses the PROXY protocol and the listener does "
                   "not expect it",

@@ -10,7 +10,7 @@ Findings service_tls_findings(std::span<const proxy::TlsFailure> failures,
     if (found == instances.end() || found->second.tls != failure.server) continue;
     const std::string& name = failure.server.name;
     out.push_back(fault(
-        {"service-tls", found->second.service},
+        {"service-tls", found->second.service, {.service = found->second.service}},
         fmt::format("TLS to the external server {} fails: {}", name, failure.text),
         fmt::format(
             "have the operator of {} renew or correct its certificate, or correct the name, CA and client "

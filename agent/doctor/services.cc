@@ -52,8 +52,7 @@ bool redirects_to_https(const proxy::ProxySnapshot& snapshot, const proxy::Servi
 bool is_deliberate_denial(const proxy::ProxySnapshot& snapshot, const std::string& source,
                           const model::Finding& step) {
   if (step.check != "policy" || step.level != model::FindingLevel::Error) return false;
-  const std::string service = step.where.substr(step.where.rfind(' ') + 1);  // "SOURCE -> SERVICE"
-  const model::Decision decision = authorize(snapshot, source, service);
+  const model::Decision decision = authorize(snapshot, source, step.subject.service);
   return !decision.allowed && decision.reason == model::ReasonCode::DeniedByIntention && !decision.by_request;
 }
 

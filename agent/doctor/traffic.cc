@@ -13,30 +13,6 @@ namespace {
 using model::Finding;
 using model::ReasonCode;
 
-// Whether a probe can tell if the cause persists.
-bool is_path_failure(ReasonCode reason) {
-  switch (reason) {
-    case ReasonCode::ResetByDestination:
-    case ReasonCode::HostLost:
-    case ReasonCode::NoHealthyInstance:
-    case ReasonCode::ServiceNotLoaded:
-    case ReasonCode::InstanceUnknown:
-    case ReasonCode::PortUnknown:
-    case ReasonCode::NoIdentity:
-    case ReasonCode::PeerNoLongerTrusted:
-    case ReasonCode::ConnectRefused:
-    case ReasonCode::ConnectTimeout:
-    case ReasonCode::HostUnreachable:
-    case ReasonCode::HostTimeout:
-    case ReasonCode::HandshakeFailed:
-    case ReasonCode::PeerUntrusted:
-    case ReasonCode::ProtocolError:
-      return true;
-    default:
-      return false;
-  }
-}
-
 // Empty if the mesh did what it was configured to do, as with a denial or an idle timeout.
 std::string failure_advice(const proxy::RecentFailure& failure) {
   const std::string source = shell_word(failure.source);
@@ -75,7 +51,7 @@ std::string failure_advice(const proxy::RecentFailure& failure) {
     default:
       break;
   }
-  if (failure.inbound || !is_path_failure(failure.reason)) return {};
+  if (failure.inbound || !has_trait(failure.reason, model::ReasonTrait::Probed)) return {};
   return fmt::format("run 'meshctl explain --probe {} {}'", source, service);
 }
 
@@ -143,7 +119,8 @@ TrafficCheck::TrafficCheck(proxy::ProxySnapshotPtr snapshot, std::vector<proxy::
   for (const proxy::RecentFailure& failure : failures_) {
     if (retests_.size() == kRetestedPathsMax) break;
     std::pair path(failure.source, failure.destination);
-    if (failure.inbound || failure.udp || !is_path_failure(failure.reason) || retests_.contains(path))
+    if (failure.inbound || failure.udp || !has_trait(failure.reason, model::ReasonTrait::Probed) ||
+        retests_.contains(path))
       continue;
     // A gateway listener is recorded as GATEWAY:PORT. The gateway check covers its backends.
     if (failure.destination.find(':') != std::string::npos) continue;
@@ -175,7 +152,7 @@ Finding TrafficCheck::judge(const proxy::RecentFailure& failure, std::span<const
       fmt::format("{} {} with {}, most recently {} ago", failure.count,
                   failure.count == 1 ? "failure" : "failures", enum_text(failure.reason), rounded(age));
   const auto retest = retests_.find({failure.source, failure.destination});
-  if (!failure.inbound && is_path_failure(failure.reason) && retest != retests_.end()) {
+  if (!failure.inbound && has_trait(failure.reason, model::ReasonTrait::Probed) && retest != retests_.end()) {
     Findings hops;
     for (const auto& result : results.subspan(retest->second.first_target, retest->second.target_count))
       append(hops, hop_findings(result, interface));

@@ -161,6 +161,7 @@ class Explanation {
  private:
   void add(FindingLevel level, model::CheckName check, std::string where, std::string what, std::string fix = {}) {
     out_.findings.push_back({level, check, std::move(where), std::move(what), std::move(fix)});
+    if (check == "policy") out_.findings.back().subject = policy_pair_;
   }
 
   [[nodiscard]] bool runs_here(const std::string& service) const {
@@ -677,6 +678,7 @@ class Explanation {
 
   // Of the connection, or of the request that was asked about.
   void policy(const ServiceName& service) {
+    policy_pair_ = {.service = service.text(), .source = std::string(source_)};
     std::string pair = fmt::format("{} -> {}", source_, service);
     if (service.is_remote()) {
       if (snapshot_.sites->of(service) == nullptr) return;
@@ -733,6 +735,7 @@ class Explanation {
   ProxiedRequest request_ = request_of(question_);
   std::vector<Delivery> deliveries_;  // one for each share and target of the request's route
   model::Diagnosis out_;
+  model::FindingSubject policy_pair_;  // whose policy is being explained
 };
 
 }  // namespace

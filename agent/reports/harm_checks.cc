@@ -57,13 +57,14 @@ std::pair<ino_t, std::int64_t> resolver_file_version() {
   return {file.st_ino, file.st_ctim.tv_sec * 1'000'000'000 + file.st_ctim.tv_nsec};
 }
 
-// Stops at the first fault, which bounds the time that it blocks.
+}  // namespace
+
 doctor::Findings test_listeners(const std::map<net::Address, std::string>& gateways) {
   for (const auto& [address, gateway] : gateways) {
     const Reachability result = test_handshake(address);
     if (result != Reachability::NoResponse && result != Reachability::Rejected) continue;
     return {doctor::fault(
-        {"firewall", gateway},
+        {"firewall", gateway, {.service = gateway}},
         fmt::format("its calls have stopped, and even this host cannot connect to its listener at {}: {}",
                     address.to_string(), result == Reachability::NoResponse ? "no response" : "rejected"),
         fmt::format("allow TCP port {} in the firewall of this host", address.port))};
@@ -71,15 +72,13 @@ doctor::Findings test_listeners(const std::map<net::Address, std::string>& gatew
   return {};
 }
 
-}  // namespace
-
 doctor::Findings mtu_findings(const doctor::ReachabilityTest& first, const doctor::ReachabilityTest& second,
                               std::string_view interface) {
   doctor::Findings out;
   for (std::size_t i = 0; i < first.peers.size(); ++i)
     if (drops_large_packets(first.peers[i]) && drops_large_packets(second.peers.at(i)))
       out.push_back(
-          doctor::fault({"mtu", first.peers[i].name},
+          doctor::fault({"mtu", first.peers[i].name, {.node = first.peers[i].name}},
                         "small packets arrive, but large packets do not: probably an MTU black hole",
                         doctor::mtu_fix(interface)));
   return out;
@@ -160,7 +159,7 @@ void HarmChecks::check_hosts(const Harm& harm) {
   const MonoTime now = loop_.now();
   std::erase_if(tested_hosts_, [now](const auto& host) { return now - host.second >= kHarmRetestInterval; });
   std::set<std::string> hosts;
-  for (const model::Finding& finding : mtu_) hosts.insert(finding.where);
+  for (const model::Finding& finding : mtu_) hosts.insert(finding.subject.node);
   for (const std::string& host : harm.hosts)
     if (hosts.size() < kHarmHostsMax && tested_hosts_.emplace(host, now).second) hosts.insert(host);
   if (hosts.empty()) return;
@@ -185,9 +184,8 @@ void HarmChecks::check_gateways(const Harm& harm) {
     if (bind.ingress == nullptr || bind.at.is_unix() || bind.socket != nullptr || !bind.conflict.empty())
       continue;
     if (harm.active_sources.contains(bind.owner) || gateways.size() == kHarmListenersMax) continue;
-    if (!harm.silent_sources.contains(bind.owner) &&
-        std::ranges::count(firewall_, bind.owner, &model::Finding::where) == 0)
-      continue;
+    const auto is_blocked = [&](const model::Finding& known) { return known.subject.service == bind.owner; };
+    if (!harm.silent_sources.contains(bind.owner) && std::ranges::none_of(firewall_, is_blocked)) continue;
     net::Address address = bind.at.address();
     if (address.ip.is_any())
       address.ip =

@@ -28,6 +28,9 @@ inline constexpr Duration kHarmRetestInterval = seconds(30);  // of a host or re
 // seconds.
 [[nodiscard]] doctor::Reachability test_handshake(const net::Address& listener);
 
+// Takes the gateways by their listeners. Stops at the first fault, which bounds the time that it blocks.
+[[nodiscard]] doctor::Findings test_listeners(const std::map<net::Address, std::string>& gateways);
+
 class HarmChecks {
  public:
   struct Sources {

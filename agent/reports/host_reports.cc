@@ -29,12 +29,8 @@ Duration refresh_granted(const Bytes& reply) {
   return receipt.ok() ? std::min(receipt->refresh, model::kHostReportRefreshMax) : Duration{};
 }
 
-struct LocalChecks {
-  std::vector<model::Finding> findings;
-  std::vector<ServiceFact> services;
-};
+}  // namespace
 
-// Blocks on the file system.
 LocalChecks run_local_checks(DoctorFacts facts, bool server) {
   // Finding a port's owner scans /proc.
   if (!facts.has_unopened_listener) facts.ports.clear();
@@ -54,8 +50,6 @@ LocalChecks run_local_checks(DoctorFacts facts, bool server) {
   doctor::account_for_shortage(findings, descriptors, server);
   return {std::move(findings), std::move(services)};
 }
-
-}  // namespace
 
 bool HostFaults::update(std::vector<model::Finding> findings, MonoTime now) {
   auto previous = std::exchange(faults_, {});

@@ -21,6 +21,13 @@ namespace mesh::agent {
 inline constexpr Duration kHostCheckInterval = seconds(15);
 inline constexpr Duration kHostFaultConfirmation = seconds(10);  // shorter faults are not reported
 
+struct LocalChecks {
+  std::vector<model::Finding> findings;
+  std::vector<ServiceFact> services;
+};
+// The checks that are cheap enough for the background. Blocks on the file system.
+[[nodiscard]] LocalChecks run_local_checks(DoctorFacts facts, bool server);
+
 // Selects the findings that are present faults and have lasted. No I/O.
 class HostFaults {
  public:

@@ -5,6 +5,7 @@
 #include "agent/reports/traffic_backlog.h"
 #include "model/problems/probe_permits.h"
 #include "model/problems/problem_list.h"
+#include "model/telemetry/finding_subject.h"
 
 namespace mesh::agent {
 namespace {
@@ -114,8 +115,9 @@ void PathChecks::judge(const SuspectInstance& suspect, proxy::ProbeResult result
   if (!hop || (stalled && !repeated)) return set_finding(tested, std::nullopt);
   tested.expires = started + kPathFindingAge;
   // A warning, so that it never displaces one of the host's own faults from the report.
-  set_finding(tested, doctor::warning({"traffic", suspect.instance},
-                                      fmt::format("{}: {}", hop->where, hop->what), hop->fix));
+  set_finding(tested,
+              doctor::warning({"traffic", suspect.instance, model::instance_subject(suspect.instance)},
+                              fmt::format("{}: {}", hop->where, hop->what), hop->fix));
 }
 
 void PathChecks::set_finding(Tested& tested, std::optional<model::Finding> finding) {

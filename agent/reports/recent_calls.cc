@@ -21,11 +21,9 @@ bool is_of(const model::TrafficSlice& slice, TrafficDimension dimension) {
 
 // Whether the network between the agents can be the cause.
 bool is_link_failure(const model::TrafficSlice& slice) {
-  using enum model::ReasonCode;
   if (!is_of(slice, TrafficDimension::Reason) || slice.errors + slice.retried == 0) return false;
   const auto reason = enum_from_text<model::ReasonCode>(slice.value);
-  return reason == HostLost || reason == HostTimeout || reason == AnswerTimeout || reason == ResetBySource ||
-         reason == ResetByDestination;
+  return reason && has_trait(*reason, model::ReasonTrait::Link);
 }
 
 // Stuck calls are normal for long polls, but not together with retransmissions.
@@ -76,7 +74,7 @@ std::optional<SuspectInstance> suspect_instance(const model::PairCounts& pair) {
     if (!is_of(slice, TrafficDimension::Reason)) continue;
     failures += slice.retried;
     const auto reason = enum_from_text<model::ReasonCode>(slice.value);
-    if (reason == ProtocolError || reason == ResetByDestination) garbled += bad;
+    if (reason && has_trait(*reason, model::ReasonTrait::Garbled)) garbled += bad;
     if (reason == HostLost || reason == HostTimeout) broken += bad;
     if (reason == HostUnreachable) unreachable += bad;
     if (reason == AnswerTimeout || reason == ResetBySource) timeouts += bad;

@@ -29,6 +29,7 @@
 #include "model/policy/authorize.h"
 #include "model/telemetry/checks.h"
 #include "model/telemetry/finding.h"
+#include "model/telemetry/finding_subject.h"
 #include "net/host/own_address.h"
 #include "net/host/port_owner.h"
 
@@ -227,9 +228,16 @@ Status doctor(Invocation& run) {
   return {};
 }
 
+Result<model::Diagnosis> read_steps(const JsonValue& response) {
+  MESH_TRY(diagnosis, read_response<model::Diagnosis>(response));
+  for (Finding& step : diagnosis.findings)
+    if (step.check == "policy") model::decode_subject(step);
+  return diagnosis;
+}
+
 Result<model::Diagnosis> request_explanation(Invocation& run, const std::string& query) {
   MESH_TRY(response, run.get_json("/v1/mesh/explain?" + query));
-  return read_response<model::Diagnosis>(response);
+  return read_steps(response);
 }
 
 Result<model::Diagnosis> request_probe(Invocation& run, const std::string& query) {
@@ -241,7 +249,7 @@ Result<model::Diagnosis> request_probe(Invocation& run, const std::string& query
     return steps;
   }
   if (!response.ok()) return response.error();
-  return read_response<model::Diagnosis>(*response);
+  return read_steps(*response);
 }
 
 bool lacks_source_certificate(const model::Diagnosis& diagnosis) {
@@ -276,7 +284,7 @@ Result<model::Diagnosis> probe_from_source(Invocation& run, const std::string& q
   if (run.has("node") || !lacks_source_certificate(local)) return local;
   for (const std::string& node : probe_hosts(run)) {
     const auto response = run.call_json(net::HttpMethod::Post, fmt::format("/v1/mesh/probe?{}&node={}", query, url_escape(node)));
-    auto remote = response.ok() ? read_response<model::Diagnosis>(*response) : response.error();
+    auto remote = response.ok() ? read_steps(*response) : response.error();
     if (!remote.ok()) {
       print_warnings({fmt::format("cannot probe from {}: {}", node, remote.error().message)});
     } else if (!lacks_source_certificate(*remote)) {
@@ -340,9 +348,8 @@ void suggest_route_targets(Invocation& run, Client& client, model::Diagnosis& di
     if (missing.check != "instances" || !has_cause(missing, ErrorCause::NoInstances) || missing.where == run.argument(1)) continue;
     const std::string warning = unknown_target_warning(client, missing.where);
     if (!warning.ends_with('?')) continue;  // no similar name
-    const std::string pair = fmt::format("{} -> {} ", run.argument(0), missing.where);
     for (Finding& step : diagnosis.findings) {
-      const bool denied = step.check == "policy" && step.level != FindingLevel::Ok && (step.where + ' ').starts_with(pair);
+      const bool denied = step.check == "policy" && step.level != FindingLevel::Ok && step.subject.service == missing.where;
       if (&step == &missing) step.fix = "correct the route: " + warning;
       else if (denied) step.fix = "correct the route first";
     }

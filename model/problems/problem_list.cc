@@ -8,6 +8,7 @@
 #include "model/problems/problem_names.h"
 #include "model/problems/resource_limits.h"
 #include "model/telemetry/checks.h"
+#include "model/telemetry/finding_subject.h"
 
 namespace mesh::model {
 
@@ -44,6 +45,7 @@ void sanitize(HostReport& report) {
   for (ReportedFinding& reported : report.findings) {
     reported.age = std::clamp(reported.age, Duration{}, report.uptime);
     Finding& finding = reported.finding;
+    decode_subject(finding);
     FindingSubject& subject = finding.subject;
     finding.check = CheckName(sanitized_finding_text(finding.check));
     for (std::string* text : {&finding.where, &finding.what, &finding.fix, &finding.cause, &subject.service,

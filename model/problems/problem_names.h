@@ -31,47 +31,47 @@ struct ProblemRuleRow {
 
 inline constexpr ProblemRuleRow kProblemRules[] = {
     // Services.
-    {.name = "change"},
-    {.name = "instance"},
-    {.name = "path"},
-    {.name = "subset"},
-    {.name = "check"},
-    {.name = "flapping"},
-    {.name = "maintenance"},
-    {.name = "no-instance"},
-    {.name = "not-listening"},
-    {.name = "not-accepting"},
-    {.name = "reset"},
-    {.name = "unknown-port"},
-    {.name = "timeout"},
-    {.name = "stalled"},
+    {.name = "change"},         // a change just before the symptom can have this effect
+    {.name = "instance"},       // one instance has most of the bad calls
+    {.name = "path"},           // one request path has them
+    {.name = "subset"},         // one subset has them
+    {.name = "check"},          // a health check fails
+    {.name = "flapping"},       // an instance is in a crash loop
+    {.name = "maintenance"},    // maintenance mode leaves no instance
+    {.name = "no-instance"},    // the service or the route has no instance
+    {.name = "not-listening"},  // the application refuses connections
+    {.name = "not-accepting"},  // it accepts them too slowly
+    {.name = "reset"},          // it resets them
+    {.name = "unknown-port"},   // the definition lacks the port or protocol
+    {.name = "timeout"},        // callers time out
+    {.name = "stalled"},        // the service does not respond on open connections
     {.name = "dependency"},
-    {.name = "resource"},
-    {.name = "error-replies"},
-    {.name = "overload"},
-    {.name = "capacity"},
-    {.name = "reconnects"},
-    {.name = "no-traffic"},
+    {.name = "resource"},       // an instance or its host lacks Problem::resource
+    {.name = "error-replies"},  // a database replies with errors
+    {.name = "overload"},       // the load has risen
+    {.name = "capacity"},       // instances were drained or lost
+    {.name = "reconnects"},     // a pool keeps reconnecting
+    {.name = "no-traffic"},     // a healthy gateway's calls have stopped
     // Policy.
-    {.name = "denied", .guards_access = true},
-    {.name = "authorizer", .guards_access = true},
-    {.name = "tls", .guards_access = true},
-    {.name = "rate-limit"},
-    {.name = "connection-limit"},
-    {.name = "circuit-breaker"},
-    {.name = "limit"},
-    {.name = "fault-injection"},
+    {.name = "denied", .guards_access = true},      // policy denies a caller
+    {.name = "authorizer", .guards_access = true},  // an authorizer or its keys are unavailable
+    {.name = "tls", .guards_access = true},         // a handshake fails
+    {.name = "rate-limit"},                         // the service's rate limit
+    {.name = "connection-limit"},                   // the service's connection limit
+    {.name = "circuit-breaker"},                    // the caller's limit
+    {.name = "limit"},                              // a limit of the proxy
+    {.name = "fault-injection"},                    // a route fails calls on purpose
     // Hosts and the network.
-    {.name = "host", .infrastructure = true},
-    {.name = "finding", .infrastructure = true},
+    {.name = "host", .infrastructure = true},     // one host has most of the bad calls
+    {.name = "finding", .infrastructure = true},  // a host has a doctor finding
     {.name = "agent-down", .infrastructure = true, .host_down = true, .unreachable = true},
     {.name = "unreachable-host", .infrastructure = true, .unreachable = true},
     {.name = "address-change", .infrastructure = true, .unreachable = true},
     {.name = "zone", .infrastructure = true, .unreachable = true},
-    {.name = "caller-host", .infrastructure = true},
-    {.name = "network-delay", .infrastructure = true},
-    {.name = "packet-loss", .infrastructure = true},
-    {.name = "unreachable-peer", .infrastructure = true},
+    {.name = "caller-host", .infrastructure = true},       // only one host's calls fail
+    {.name = "network-delay", .infrastructure = true},     // a host's round trips take longer
+    {.name = "packet-loss", .infrastructure = true},       // a host's packets are retransmitted
+    {.name = "unreachable-peer", .infrastructure = true},  // a peered cluster is unreachable
     // The cluster.
     {.name = "server-down", .host_down = true},
     {.name = "server-behind"},
@@ -84,8 +84,8 @@ inline constexpr ProblemRuleRow kProblemRules[] = {
     {.name = "reaping-paused", .access = DetailAccess::AllNodes},
     {.name = "join-token", .access = DetailAccess::AclWrite},
     // No cause is named.
-    {.name = "unknown"},
-    {.name = "hidden"},
+    {.name = "unknown"},  // no evidence is conclusive
+    {.name = "hidden"},   // ACLs hide the details
 };
 constexpr std::span<const ProblemRuleRow> ProblemRuleRow::table() { return kProblemRules; }
 

@@ -12,9 +12,10 @@ MESH_MESSAGE_TABLE(TrafficRates, MESH_TRAFFIC_RATES_FIELDS)
 
 namespace {
 
-constexpr auto kEstablishedReasons = std::to_array<std::string_view>(
-    {"CONNECTED", "RESET_BY_SOURCE", "RESET_BY_DESTINATION", "IDLE_TIMEOUT", "HALF_CLOSE_TIMEOUT", "DRAINING",
-     "HOST_LOST", "NO_LONGER_ALLOWED", "PEER_NO_LONGER_TRUSTED", "INSTANCE_REPLACED"});
+bool was_established(std::string_view outcome) {
+  const std::optional<ReasonCode> reason = enum_from_text<ReasonCode>(outcome);
+  return reason && has_trait(*reason, ReasonTrait::Established);
+}
 
 double ratio_or_zero(double part, double all) { return all <= 0 ? 0 : part / all; }
 
@@ -51,11 +52,12 @@ void count_response_times(TrafficCounts& counts, std::string_view metric, double
 }  // namespace
 
 void count_traffic(TrafficCounts& counts, std::string_view metric, std::string_view outcome, double growth) {
-  if (outcome == "DENIED_BY_INTENTION" || outcome == "DENIED_BY_DEFAULT")
+  if (outcome == enum_text(ReasonCode::DeniedByIntention) ||
+      outcome == enum_text(ReasonCode::DeniedByDefault))
     counts[TrafficColumn::Denied] += growth;
   if (metric == "meshd_proxy_closed_total") {
     counts[TrafficColumn::Connections] += growth;
-    if (std::ranges::count(kEstablishedReasons, outcome) == 0) counts[TrafficColumn::NotConnected] += growth;
+    if (!was_established(outcome)) counts[TrafficColumn::NotConnected] += growth;
   } else if (metric == "meshd_proxy_http_requests_total") {
     count_http_status(counts, number_of(outcome), growth);
   } else if (metric == "meshd_proxy_grpc_calls_total") {

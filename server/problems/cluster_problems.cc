@@ -9,36 +9,31 @@
 namespace mesh::server {
 namespace {
 
+model::Problem server_problem(const model::ServerStatus& server, bool down, WallTime now) {
+  const std::string& name = server.name;
+  model::Problem problem =
+      down ? basic_problem(
+                 "cluster/server/" + name, "server-down", fmt::format("Server {} is down", name),
+                 "The leader has no contact with it. Its process has stopped, or its network has failed.")
+           : basic_problem("cluster/server-behind/" + name, "server-behind",
+                           fmt::format("Server {} is behind the leader", name),
+                           "It lacks committed changes, so its host uses an outdated catalog and intentions. "
+                           "Its disk may hang, or it is still receiving a snapshot or repairing its log.");
+  problem.kind = "cluster";
+  problem.node = name;
+  const std::optional<Duration> lasted = down ? server.last_contact : server.stalled_for;
+  problem.since = std::chrono::floor<seconds>(now - lasted.value_or(Duration{}));
+  return problem;
+}
+
 bool is_server_down(const model::ServerStatus& server) {
   // A server without a name is being removed.
   return !server.name.empty() && server.last_contact.value_or(Duration{}) > kServerDownAfter;
 }
 
-model::Problem server_down_problem(const model::ServerStatus& server, WallTime now) {
-  return {.id = "cluster/server/" + server.name,
-          .kind = "cluster",
-          .title = fmt::format("Server {} is down", server.name),
-          .cause = "The leader has no contact with it. Its process has stopped, or its network has failed.",
-          .rule = "server-down",
-          .node = server.name,
-          .since = std::chrono::floor<seconds>(now - server.last_contact.value_or(Duration{}))};
-}
-
 bool is_server_behind(const model::ServerStatus& server) {
   return !server.name.empty() &&
          (server.trouble == model::kTroubleStalled || server.trouble == model::kTroubleLogDamaged);
-}
-
-model::Problem server_behind_problem(const model::ServerStatus& server, WallTime now) {
-  return {.id = "cluster/server-behind/" + server.name,
-          .kind = "cluster",
-          .title = fmt::format("Server {} is behind the leader", server.name),
-          .cause =
-              "It lacks committed changes, so its host uses an outdated catalog and intentions. Its disk may "
-              "hang, or it is still receiving a snapshot or repairing its log.",
-          .rule = "server-behind",
-          .node = server.name,
-          .since = std::chrono::floor<seconds>(now - server.stalled_for.value_or(Duration{}))};
 }
 
 // A first order that is in progress is not a problem.
@@ -104,8 +99,8 @@ void add_cluster_problems(std::vector<model::Problem>& problems, std::span<const
         return std::ranges::find(other.named_nodes, server.name) != other.named_nodes.end();
       return other.rule == "agent-down" && model::same_name(other.node, server.name);
     });
-    if (!is_down) problem = problems.insert(problems.end(), server_behind_problem(server, now));
-    if (problem == problems.end()) problem = problems.insert(problem, server_down_problem(server, now));
+    if (!is_down || problem == problems.end())
+      problem = problems.insert(problems.end(), server_problem(server, is_down, now));
     if (tolerance == 0) problem->severity = model::ProblemSeverity::Critical;
     problem->evidence.push_back(
         tolerance == 0 ? "The cluster has no failure tolerance left: losing another voter stops all writes."

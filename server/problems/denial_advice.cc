@@ -1,9 +1,5 @@
 #include "server/problems/denial_advice.h"
 
-#include <fmt/format.h>
-
-#include <string_view>
-
 #include "model/catalog/catalog.h"
 #include "model/names.h"
 #include "model/peering/service_key.h"
@@ -63,13 +59,13 @@ std::vector<model::ProblemAction> denial_actions(const ProblemInput& input, cons
   if (model::is_peer_key(destination))
     return {advice_action(fmt::format("Ask the operators of peer {} to review their intentions.",
                                       model::ServiceKey::parse(destination).peer))};
-  if (reason.in({ReasonCode::TokenRequired, ReasonCode::ClaimsNotAllowed}))
+  if (reason.code == ReasonCode::TokenRequired || reason.code == ReasonCode::ClaimsNotAllowed)
     return {command_action("Compare the caller's token or key with what the intentions require.",
                            "intentions list")};
   if (reason.code == ReasonCode::DeniedByAuthorizer)
     return {command_action("Find the external authorizer, and read its log.", "config show service-defaults",
                            destination)};
-  if (reason.in({ReasonCode::CallerNotAllowed, ReasonCode::CallerAmbiguous}))
+  if (reason.code == ReasonCode::CallerNotAllowed || reason.code == ReasonCode::CallerAmbiguous)
     return {
         advice_action("On the caller's host, compare the 'process' rule of its service with the calling "
                       "process. 'meshctl whoami' shows a process's identity.")};
@@ -78,17 +74,16 @@ std::vector<model::ProblemAction> denial_actions(const ProblemInput& input, cons
 
 bool rule_matches_pair(const model::ProblemEvent& event, std::string_view source,
                        std::string_view destination) {
-  if (event.services.size() != 2) return false;
   const auto matches = [](std::string_view pattern, std::string_view name) {
     return pattern == model::kAnyService || model::same_name(pattern, name);
   };
-  return matches(event.services[0], destination) &&
-         (matches(event.services[1], source) || event.services[1] == model::wildcard_for(source));
+  return matches(event.destination, destination) &&
+         (matches(event.source, source) || event.source == model::wildcard_for(source));
 }
 
 bool undo_exceeds_pair(const model::ProblemEvent& event, const Symptom& symptom) {
-  return event.kind == "intention" &&
-         !model::same_name(event.name, fmt::format("{} -> {}", symptom.source, symptom.destination));
+  return event.kind == "intention" && !(model::same_name(event.source, symptom.source) &&
+                                        model::same_name(event.destination, symptom.destination));
 }
 
 }  // namespace mesh::server

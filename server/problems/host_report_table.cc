@@ -136,6 +136,7 @@ void HostReportTable::add_contents(Contents& contents, const State& state, const
     const WallTime time = host->received - restart.age;
     contents.restarts.push_back(
         {time, "restart", node + "/" + instance->id, "restarted", {name}, node, summary});
+    contents.restarts.back().instance = instance->id;
   }
 }
 

@@ -2,7 +2,6 @@
 
 #include <deque>
 
-#include "base/text/scan.h"
 #include "model/plan/undo.h"
 #include "model/problems/problem_names.h"
 
@@ -12,19 +11,21 @@ namespace {
 // Each source has a separate limit, so that flapping checks cannot displace the other events.
 enum class EventSource : std::uint8_t { None, Policy, Registration, Check, Address };
 
-// The node's old and new address. Empty unless the entry changes it.
-std::optional<std::pair<std::string, std::string>> changed_node_address(const model::HistoryEntry& entry) {
-  if (entry.table_id != model::kTableNodes || !entry.before || !entry.after) return std::nullopt;
-  const auto before = decode<model::Node>(*entry.before);
-  const auto after = decode<model::Node>(*entry.after);
-  if (!before.ok() || !after.ok() || before->address == after->address) return std::nullopt;
-  return std::pair(before->address, after->address);
+// The row before and after the change. Empty if it was created or deleted.
+template <class Row>
+std::optional<std::pair<Row, Row>> changed_row(const model::HistoryEntry& entry) {
+  if (!entry.before || !entry.after) return std::nullopt;
+  auto before = decode<Row>(*entry.before);
+  auto after = decode<Row>(*entry.after);
+  if (!before.ok() || !after.ok()) return std::nullopt;
+  return std::pair(std::move(*before), std::move(*after));
 }
 
 EventSource event_source(const model::HistoryEntry& entry) {
   if (entry.table_id == model::kTableInstances) return EventSource::Registration;
   if (entry.table_id == model::kTableChecks && entry.before && entry.after) return EventSource::Check;
-  if (changed_node_address(entry)) return EventSource::Address;
+  const auto node = entry.table_id == model::kTableNodes ? changed_row<model::Node>(entry) : std::nullopt;
+  if (node && node->first.address != node->second.address) return EventSource::Address;
   const bool policy = entry.table_id == model::kTableIntentions || entry.table_id == model::kTableCluster;
   return policy || model::is_config_table(entry.table_id) ? EventSource::Policy : EventSource::None;
 }
@@ -46,24 +47,19 @@ std::vector<model::HistoryEntry> newest_history(const HistoryTable& history, Eve
 
 // The describe functions complete an event. They return false for a change that cannot affect traffic.
 bool describe_config_change(const model::HistoryEntry& entry, model::ProblemEvent& event) {
-  if (is_among(event.kind, "proxy-defaults mesh exported-services sameness-group jwt-provider"))
-    event.services = {"*"};
-  if (event.kind == "http-route" || event.kind == "tcp-route") {
+  if (event.kind.in({"http-route", "tcp-route"})) {
     const std::set<std::string> backends = model::routed_services(entry).backends;
     event.services.assign(backends.begin(), backends.end());
   }
   event.summary = fmt::format("The {} entry {} was {}.", event.kind, event.name, event.action);
-  if (!entry.before || !entry.after) return true;
-  auto before = decode<model::ConfigEntry>(*entry.before);
-  const auto after = decode<model::ConfigEntry>(*entry.after);
-  if (!before.ok() || !after.ok()) return false;
-  const auto old_status = std::exchange(before->canary_status, after->canary_status);
-  before->modify_index = after->modify_index;
-  before->updated_by = after->updated_by;
-  if (*before != *after) return true;
-  if (!after->canary_status || (old_status && old_status->weight == after->canary_status->weight))
-    return false;
-  const model::CanaryStatus& status = *after->canary_status;
+  auto change = changed_row<model::ConfigEntry>(entry);
+  if (!change) return true;
+  auto& [before, after] = *change;
+  const auto old_status = std::exchange(before.canary_status, after.canary_status);
+  std::tie(before.modify_index, before.updated_by) = std::tie(after.modify_index, after.updated_by);
+  if (before != after) return true;
+  if (!after.canary_status || (old_status && old_status->weight == after.canary_status->weight)) return false;
+  const model::CanaryStatus& status = *after.canary_status;
   event.summary =
       status.state == model::CanaryState::RolledBack
           ? fmt::format("The canary of {} was rolled back.", event.name)
@@ -76,62 +72,60 @@ bool describe_intention_change(const model::HistoryEntry& entry, model::ProblemE
   const auto rule = decode<model::Intention>(entry.after ? *entry.after : entry.before.value_or(""));
   if (!rule.ok()) return false;
   const std::string_view effect = rule->permissions.empty() ? enum_text(rule->action) : "HTTP permissions";
+  std::tie(event.source, event.destination) = std::tie(rule->source, rule->destination);
   event.summary = fmt::format("The intention {} ({}) was {}.", event.name, effect, event.action);
   return true;
 }
 
 bool describe_cluster_change(const model::HistoryEntry& entry, model::ProblemEvent& event) {
-  if (!entry.before || !entry.after) return false;
-  const auto before = decode<model::Cluster>(*entry.before);
-  const auto after = decode<model::Cluster>(*entry.after);
-  if (!before.ok() || !after.ok() || before->default_action == after->default_action) return false;
-  event.services = {"*"};
-  event.summary =
-      fmt::format("The default intention policy was changed to {}.", enum_text(after->default_action));
+  const auto change = changed_row<model::Cluster>(entry);
+  if (!change || change->first.default_action == change->second.default_action) return false;
+  event.summary = fmt::format("The default intention policy was changed to {}.",
+                              enum_text(change->second.default_action));
   return true;
 }
 
 bool describe_registration(const model::HistoryEntry& entry, model::ProblemEvent& event) {
-  const std::string_view verb = !entry.before ? "registered" : entry.after ? "changed" : "deregistered";
-  event.summary =
-      fmt::format("Instance {} of {} on {} was {}.", event.name, event.services.front(), entry.node, verb);
-  event.name = fmt::format("{}/{}", entry.node, event.name);
+  event.instance = event.name;
+  event.summary = fmt::format("Instance {} of {} on {} was {}.", event.instance, event.services.front(),
+                              entry.node, event.action->of_instance);
   return true;
 }
 
 bool describe_check_change(const model::HistoryEntry& entry, model::ProblemEvent& event) {
-  const auto before = decode<model::Check>(entry.before.value_or(""));
-  const auto after = decode<model::Check>(entry.after.value_or(""));
-  if (!before.ok() || !after.ok()) return false;
-  if (!after->service_id.empty() &&
-      (before->timeout != after->timeout || before->interval != after->interval)) {
+  const auto change = changed_row<model::Check>(entry);
+  if (!change) return false;
+  const auto& [before, after] = *change;
+  if (!after.service_id.empty() && (before.timeout != after.timeout || before.interval != after.interval)) {
     event.summary =
         fmt::format("The timeout or interval of check {} on {} was changed.", event.name, entry.node);
     event.kind = "service";  // a check is part of its instance's definition
-    event.name = fmt::format("{}/{}", entry.node, after->service_id);
+    event.instance = after.service_id;
     return true;
   }
   event.summary = fmt::format("Check {} on {} changed from {} to {}.", event.name, entry.node,
-                              enum_text(before->status), enum_text(after->status));
-  return before->status != after->status;
+                              enum_text(before.status), enum_text(after.status));
+  event.passing = after.status == model::CheckStatus::Passing;
+  return before.status != after.status;
 }
 
 bool describe_address_change(const model::HistoryEntry& entry, model::ProblemEvent& event) {
-  const auto addresses = changed_node_address(entry);
-  if (!addresses) return false;
+  const auto change = changed_row<model::Node>(entry);
+  if (!change) return false;
   event.node = event.name;
-  event.summary = fmt::format("Host {} changed its address from {} to {}.", event.name, addresses->first,
-                              addresses->second);
+  event.summary = fmt::format("Host {} changed its address from {} to {}.", event.name, change->first.address,
+                              change->second.address);
   return true;
 }
 
 std::optional<model::ProblemEvent> event_of_change(const model::HistoryEntry& entry) {
   auto subject = model::subject_of(entry);
   if (!subject.ok()) return std::nullopt;
-  using model::EventAction;
-  const EventAction action = !entry.before ? "created" : entry.after ? EventAction("changed") : "deleted";
-  model::ProblemEvent event{
-      entry.time, model::EventKind(subject->kind), subject->name, action, subject->services, entry.node};
+  const model::EventKind kind(subject->kind);
+  model::ProblemEvent event{entry.time, kind, subject->name, "changed", subject->services, entry.node};
+  if (!entry.before) event.action = "created";
+  if (!entry.after) event.action = "deleted";
+  if (kind->mesh_wide) event.services = {"*"};
   event.change = entry.index;
   auto* describe = describe_config_change;
   if (entry.table_id == model::kTableIntentions) describe = describe_intention_change;
@@ -140,6 +134,7 @@ std::optional<model::ProblemEvent> event_of_change(const model::HistoryEntry& en
   if (entry.table_id == model::kTableChecks) describe = describe_check_change;
   if (entry.table_id == model::kTableNodes) describe = describe_address_change;
   if (!describe(entry, event)) return std::nullopt;
+  if (!event.instance.empty()) event.name = fmt::format("{}/{}", event.node, event.instance);
   return event;
 }
 

@@ -20,36 +20,7 @@ EndReport bad_request(std::string text, int status) {
   return answered_with({.status = status}, ReasonCode::NoRoute, std::move(text));
 }
 
-// The same statuses as in HAProxy and Envoy.
-// clang-format off
-int status_of(ReasonCode reason) {
-  switch (reason) {
-    case ReasonCode::DeniedByIntention:
-    case ReasonCode::DeniedByDefault:
-    case ReasonCode::CallerNotAllowed:
-    case ReasonCode::ClaimsNotAllowed:
-    case ReasonCode::DeniedByAuthorizer:
-    case ReasonCode::NoAuthorizer:
-    case ReasonCode::NoLongerAllowed: return 403;
-    case ReasonCode::LoginRequired:
-    case ReasonCode::LoginFailed:
-    case ReasonCode::TokenRequired: return 401;
-    case ReasonCode::InvalidRequest: return 400;
-    case ReasonCode::NoRoute: return 404;
-    case ReasonCode::ConnectTimeout:
-    case ReasonCode::AnswerTimeout:
-    case ReasonCode::IdleTimeout:
-    case ReasonCode::HostTimeout: return 504;
-    case ReasonCode::ResetByDestination:
-    case ReasonCode::HostLost:
-    case ReasonCode::ProtocolError: return 502;
-    case ReasonCode::MessageTooLarge: return 413;
-    case ReasonCode::QuotaExceeded:
-    case ReasonCode::RateLimited: return 429;
-    default: return 503;
-  }
-}
-// clang-format on
+int status_of(ReasonCode reason) { return model::http_status_of(reason); }
 
 bool is_grpc_call(const net::HttpRequest& request) {
   return request.method == net::HttpMethod::Post && net::is_grpc(request.headers);

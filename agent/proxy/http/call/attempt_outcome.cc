@@ -23,11 +23,7 @@ bool may_go_elsewhere(ReasonCode refused) {
          !is_request_fault(refused);
 }
 
-bool was_reached(ReasonCode reason) {
-  return reason == ReasonCode::FailureAnswered || reason == ReasonCode::AnswerTimeout ||
-         reason == ReasonCode::IdleTimeout || reason == ReasonCode::ResetByDestination ||
-         reason == ReasonCode::ProtocolError || reason == ReasonCode::HostLost;
-}
+bool was_reached(ReasonCode reason) { return has_trait(reason, model::ReasonTrait::Reached); }
 
 bool broke_off(ReasonCode reason) {
   return reason != ReasonCode::Connected && reason != ReasonCode::ResetBySource;

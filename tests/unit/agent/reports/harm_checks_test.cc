@@ -3,10 +3,14 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
+#include "agent/doctor/findings.h"
+#include "agent/doctor/reverted_servers.h"
 #include "agent/doctor/service_tls.h"
 #include "agent/reports/host_reports.h"
 #include "agent/reports/path_checks.h"
 #include "model/problems/probe_permits.h"
+#include "model/problems/reverted_servers.h"
+#include "model/telemetry/finding_subject.h"
 #include "net/socket/sockets.h"
 #include "tests/test.h"
 #include "tests/unit/agent/rpc/fake_channel.h"
@@ -309,6 +313,87 @@ TEST_CASE("a probe names the failing hop of a tunnel") {
   REQUIRE(host.step({failing("HOST_UNREACHABLE", "peer/east/pay", "peer/east/node/b/pay-1")}));
   host.finish({.tunnel = proxy::TunnelReport{.fault = proxy::TunnelFault::HostUnreachable}});
   EXPECT(host.checks.findings().at(0).fix.starts_with("in peer east, allow TCP port"));
+}
+
+// The findings of a host on which everything fails. `closed` is an address without a listener.
+doctor::Findings findings_of_broken_host(const net::Address& closed) {
+  DoctorFacts facts;
+  facts.has_unopened_listener = true;
+  facts.ports = {{.key = "ingress of edge", .where = closed, .service = "edge"},
+                 {.key = "direct_port of web-1", .where = closed, .instance = "web-1"},
+                 {.key = "ports.http", .where = closed}};
+  facts.services = {{.id = "web-1", .where = closed}};
+  facts.clock_ahead = minutes(2);
+  facts.data_dir = DataDirFact{.path = "/dev/null/data"};
+  facts.lost_address = LostAddressFact{.address = "192.0.2.1"};
+  facts.certificates = {{.not_before = WallTime(), .not_after = WallTime(hours(1))}};
+  facts.token_keys = {{.provider = "idp", .trouble = "timed out"}};
+  proxy::LocalInstances instances;
+  instances["bank-1"].service = "bank";
+  instances["bank-1"].tls = proxy::OutsideServer{"bank.example", nullptr};
+  const proxy::TlsFailure expired{"bank-1", *instances["bank-1"].tls, "expired", MonoTime()};
+  facts.service_tls = doctor::service_tls_findings(std::span(&expired, 1), instances);
+  auto view = std::make_shared<AgentView>(AgentView{.datacenter = "dc1",
+                                                    .domain = "mesh",
+                                                    .local = LocalState(model::Node{}),
+                                                    .catalog = {},
+                                                    .leader = {}});
+  view->watch_failure = error(model::kServersRevertedCode, "the servers are behind");
+  doctor::RevertedServersCheck reverted;
+  reverted.on_view(view);
+  reverted.add_facts(facts);
+  doctor::Findings found = run_local_checks(std::move(facts), false).findings;
+  doctor::account_for_shortage(found, {.open = 1024, .limit = 1024}, false);
+
+  DoctorFacts resolver;
+  resolver.dns = DnsFact{.name = "a.node.mesh", .failure = "no such name"};
+  doctor::append(found, findings_of(resolver));
+  doctor::append(found, test_listeners({{closed, "edge"}}));
+  using enum doctor::Reachability;
+  const doctor::ReachabilityTest lossy{
+      .peers = {{.name = "b", .gossip_tcp = Reachable, .large_packets = NoResponse}}};
+  doctor::append(found, mtu_findings(lossy, lossy, "eth0"));
+  Prober prober;
+  REQUIRE(prober.step({failing("RESET_BY_DESTINATION")}));
+  prober.finish(speaking(proxy::DetectedProtocol::NoResponse));
+  doctor::append(found, prober.checks.findings());
+  return found;
+}
+
+TEST_CASE("every check that can be a cause reaches the leader, with the subject that its text implies") {
+  const net::SocketName name = net::to_socket_name(net::Address{net::IpAddress::loopback(), 0});
+  const UniqueFd fd(socket(AF_INET, SOCK_STREAM, 0));
+  sockaddr_in bound{};
+  socklen_t size = sizeof bound;
+  REQUIRE(bind(fd.get(), name.get(), name.size) == 0);
+  REQUIRE(getsockname(fd.get(), reinterpret_cast<sockaddr*>(&bound), &size) == 0);
+
+  std::set<model::CheckName> arrived;
+  for (const model::Finding& finding :
+       findings_of_broken_host({net::IpAddress::loopback(), ntohs(bound.sin_port)})) {
+    HostFaults faults;
+    const MonoTime later = MonoTime() + kHostFaultConfirmation;
+    faults.update({finding}, MonoTime());
+    faults.update({finding}, later);
+    auto report =
+        decode<model::HostReport>(encode(model::HostReport{true, hours(1), faults.confirmed(later)}));
+    REQUIRE(report.ok());
+    for (model::ReportedFinding& reported : report->findings) reported.finding.subject = {};  // as in 0.4.0
+    model::sanitize(*report);
+    for (const model::ReportedFinding& reported : report->findings) {
+      INFO(finding.where);
+      EXPECT(reported.finding.subject == finding.subject);
+      arrived.insert(reported.finding.check);
+    }
+  }
+  for (const model::CheckRow& row : model::kChecks) {
+    const model::CheckName check(row.name);
+    const bool is_named = row.explains != model::ReasonTrait::None || row.explains_application ||
+                          row.raises != model::Raises::Always || row.per_subject ||
+                          check.in({"firewall", "reverted"});
+    INFO(check);
+    if (is_named) EXPECT(arrived.contains(check));
+  }
 }
 
 }  // namespace mesh::agent::harm_checks_test

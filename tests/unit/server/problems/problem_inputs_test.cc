@@ -18,6 +18,8 @@ TEST_CASE("only the latest change of an intention is an undoable event") {
   REQUIRE_EQ(events.size(), 2u);
   EXPECT_EQ(events[0].summary, "The intention web -> db (allow) was created.");
   EXPECT_EQ(events[1].summary, "The intention web -> db (deny) was changed.");
+  EXPECT_EQ(events[0].source, "web");
+  EXPECT_EQ(events[0].destination, "db");
   EXPECT(!events[0].undoable);
   EXPECT(events[1].undoable);
   EXPECT_EQ(events[1].change, applier.index);
@@ -58,6 +60,7 @@ TEST_CASE("a change of a check's status is an event") {
   const auto events = recent_changes(applier.state().catalog(), applier.state().history(), WallTime());
   REQUIRE_EQ(std::ranges::count(events, model::EventKind("check"), &model::ProblemEvent::kind), 1);
   EXPECT_EQ(events.back().summary, "Check c on n changed from critical to passing.");
+  EXPECT(events.back().passing);
 }
 
 TEST_CASE("a node's new address is an event, and its other changes are not") {
