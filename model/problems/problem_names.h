@@ -45,8 +45,7 @@ inline constexpr ProblemRuleRow kProblemRules[] = {
     {.name = "unknown-port"},   // the definition lacks the port or protocol
     {.name = "timeout"},        // callers time out
     {.name = "stalled"},        // the service does not respond on open connections
-    {.name = "dependency"},
-    {.name = "resource"},       // an instance or its host lacks Problem::resource
+    {.name = "resource"},       // an instance lacks Problem::resource
     {.name = "error-replies"},  // a database replies with errors
     {.name = "overload"},       // the load has risen
     {.name = "capacity"},       // instances were drained or lost
@@ -62,7 +61,7 @@ inline constexpr ProblemRuleRow kProblemRules[] = {
     {.name = "limit"},                              // a limit of the proxy
     {.name = "fault-injection"},                    // a route fails calls on purpose
     // Hosts and the network.
-    {.name = "host", .infrastructure = true},     // one host has most of the bad calls
+    {.name = "host", .infrastructure = true},     // it has most bad calls, or lacks Problem::resource
     {.name = "finding", .infrastructure = true},  // a host has a doctor finding
     {.name = "agent-down", .infrastructure = true, .host_down = true, .unreachable = true},
     {.name = "unreachable-host", .infrastructure = true, .unreachable = true},

@@ -14,6 +14,7 @@ constexpr std::uint8_t kUnresponsiveSteps = 3;
 constexpr float kStatusLearningCalls = 60;
 constexpr double kSlowFloorSeconds = 0.1;
 constexpr std::size_t kLongPollBucket = 15;  // over 2.5 s; applies until there is a baseline
+constexpr std::uint8_t kMeanLearningSteps = 6;
 constexpr std::uint16_t kFastPathCalls = 8;
 constexpr std::size_t kBaselinePathsMax = 96;
 constexpr std::uint8_t kLatencyLearningSteps = 30;
@@ -39,6 +40,14 @@ std::size_t first_slow_bucket(const LatencyCounts& usual) {
 }
 
 }  // namespace
+
+float pair_column(const model::PairCounts& pair, std::size_t column) {
+  return column < pair.counts.size() ? static_cast<float>(pair.counts[column]) : 0;
+}
+
+float slice_extra(const model::TrafficSlice& slice, model::SliceCount which) {
+  return static_cast<float>(slice_count(slice, which));
+}
 
 bool slice_is(const model::TrafficSlice& slice, model::TrafficDimension dimension) {
   return slice.dimension == static_cast<std::uint32_t>(dimension);
@@ -66,42 +75,45 @@ float unsuccessful_calls(const model::TrafficSlice& slice) {
                                 : slice_count(slice, model::SliceCount::ClientErrors));
 }
 
-void Trend::add(float value, float floor, WallTime start, float factor) {
-  const auto track = [&](Shift& shift, bool renews, auto differs) {
-    const bool continues = start - shift.latest <= model::kTrafficStep * 2 && differs(shift.from);
-    if (differs(usual) && (!continues || renews))
-      shift = {start, start, usual, value};
-    else if (continues)
-      shift = {shift.since, start, shift.from, value};
-  };
-  track(rise, start - rise.since >= model::kTrafficStep * (factor < 3 && value < factor * rise.to ? 7 : 3),
-        [&](float from) { return value >= factor * from && value >= from + floor; });
-  track(fall, false, [&](float from) { return from >= floor && value * factor <= 0.75F * from; });
+void Trend::add(float value, float factor, float floor, WallTime start) {
+  const auto exceeds = [&](float level) { return value >= std::max(factor * level, level + floor); };
+  // A ramp is one rise, but a later jump is a new one.
+  const bool jumps = exceeds(usual) && start - rise.since >= seconds(value < factor * to ? 70 : 30);
+  if (start - rise.until <= 2 * model::kTrafficStep && exceeds(from) && !jumps)
+    *this = {usual, {rise.since, start}, from, value};
+  else if (exceeds(usual))
+    *this = {usual, {start, start}, usual, value};
   usual = smoothed_level(usual, value);
+}
+
+bool Trend::rises_in(StepRange range) const {
+  return rise.since >= range.since - minutes(1) && rise.since <= range.since + model::kTrafficStep &&
+         rise.until >= range.until - 3 * model::kTrafficStep;
 }
 
 void ResponseFlow::add(const Step& step, WallTime start) {
   if (step.received > 0) {
-    if (std::exchange(silent_, false) && silence_.to > 0) answered_steps_ = 0;
-    unanswered_steps_ = 0;
+    if (std::exchange(unanswered_steps_, 0) > 0) answered_steps_ = 0;
     if (answered_steps_ < kReliablyTwoWaySteps) ++answered_steps_;
     usual_ = {smoothed_level(usual_.sent, step.sent), smoothed_level(usual_.received, step.received),
               0.8F * usual_.stuck + 0.2F * step.stuck};
+    awaited_ = false;
     return;
   }
   // Long polls and subscriptions always wait, and a bulk upload expects no prompt response.
-  const bool unanswered = step.sent > 0 || step.stuck > 2 * usual_.stuck;
-  if (unanswered && (answered_steps_ < kTwoWaySteps || step.sent > 10 * usual_.sent)) *this = {};
-  if (answered_steps_ < kTwoWaySteps) return;
-  if (!std::exchange(silent_, true)) silence_ = {start, start, usual_.received, 0};
-  silence_.latest = start;
-  if (unanswered) silence_.to = std::max(silence_.to, step.sent > 0 || step.http ? 2.0F : 1.0F);
-  unanswered_steps_ = static_cast<std::uint8_t>(unanswered ? std::min(unanswered_steps_ + 1, 100) : 0);
+  if (step.sent == 0 && step.stuck <= 2 * usual_.stuck) return void(unanswered_steps_ = 0);
+  if (answered_steps_ < kTwoWaySteps || step.sent > 10 * usual_.sent) return void(*this = {});
+  silence_ = {unanswered_steps_ == 0 ? start : silence_.since, start};
+  awaited_ = awaited_ || step.sent > 0 || step.http;
+  if (unanswered_steps_ < kUnresponsiveSteps) ++unanswered_steps_;
 }
 
 bool ResponseFlow::unresponsive() const {
-  return answered_steps_ >= kReliablyTwoWaySteps && unanswered_steps_ >= kUnresponsiveSteps &&
-         silence_.to > 1;
+  return answered_steps_ >= kReliablyTwoWaySteps && unanswered_steps_ >= kUnresponsiveSteps && awaited_;
+}
+
+bool ResponseFlow::was_silent(WallTime step) const {
+  return silence_.until > silence_.since && silence_.until + 2 * model::kTrafficStep >= step;
 }
 
 float StatusBaseline::add(const model::PairCounts& pair, float calls, float errors, bool learn) {
@@ -144,22 +156,18 @@ float StatusBaseline::add(const model::PairCounts& pair, float calls, float erro
 
 LatencyBaseline::Verdict LatencyBaseline::judge(const model::PairCounts& pair) {
   Verdict out;
-  for (std::size_t i = 0; i < out.counts.size() && model::TrafficColumn::Latency + i < pair.counts.size();
-       ++i)
-    out.counts[i] = static_cast<float>(pair.counts[model::TrafficColumn::Latency + i]);
+  for (std::size_t i = 0; i < out.counts.size(); ++i)
+    out.counts[i] = pair_column(pair, model::TrafficColumn::Latency + i);
   const bool ready = steps_ >= 2 && latency_total(counts_) >= 20;
   out.bucket =
       ready ? std::min(first_slow_bucket(counts_), static_cast<std::size_t>(ceiling_)) : out.counts.size();
   for (const model::TrafficSlice& slice : pair.slices) {
-    if (!slice_is(slice, model::TrafficDimension::Path) || slice.value == model::kOtherSlices) continue;
-    const auto hash = static_cast<std::uint16_t>(xxh3_64(slice.value));
-    auto path = std::ranges::find_if(paths_, [hash](auto known) { return known.first == hash; });
-    if (path == paths_.end() && paths_.size() < kBaselinePathsMax) path = paths_.insert(path, {hash, 0});
-    if (path == paths_.end() || path->second >= kFastPathCalls) continue;
+    Path* path = slice.value == model::kOtherSlices ? nullptr : path_of(slice);
+    if (path == nullptr || path->fast_calls >= kFastPathCalls) continue;
     const bool slow = calls_from_bucket(slice.latencies, ready ? out.bucket : kLongPollBucket) > 0;
     if (slow) out.counts = without_slice(out.counts, slice);
-    path->second =
-        static_cast<std::uint16_t>(slow ? 0 : path->second + std::min<std::uint64_t>(slice.calls, 99));
+    path->fast_calls =
+        static_cast<std::uint16_t>(slow ? 0 : path->fast_calls + std::min<std::uint64_t>(slice.calls, 99));
   }
   for (const model::TrafficSlice& slice : pair.slices) {
     if (!slice_is(slice, model::TrafficDimension::Instance)) continue;
@@ -169,12 +177,55 @@ LatencyBaseline::Verdict LatencyBaseline::judge(const model::PairCounts& pair) {
     if (latency_total(others) >= 5 && slow >= std::max(2.0F, 0.3F * static_cast<float>(slice.calls)))
       out.bucket = std::min(out.bucket, bucket);
   }
-  out.slow = latency_total(out.counts, out.bucket);
+  out.count_from(out.bucket);
+  const HopChange change = without_long_polls(pair);
+  const auto& bounds = model::kTrafficLatencyBounds;
+  if (steps_ >= kMeanLearningSteps && change.is_slower(2, static_cast<float>(kSlowFloorSeconds)))
+    out.mean_bucket =
+        static_cast<std::size_t>(std::ranges::upper_bound(bounds, change.now.mean()) - bounds.begin());
   return out;
 }
 
-void LatencyBaseline::learn(const Verdict& verdict) {
+void LatencyBaseline::Verdict::count_from(std::size_t first) {
+  bucket = std::min(bucket, first);
+  slow = latency_total(counts, bucket);
+}
+
+LatencyBaseline::Path* LatencyBaseline::path_of(const model::TrafficSlice& slice) {
+  if (!slice_is(slice, model::TrafficDimension::Path)) return nullptr;
+  const auto hash = static_cast<std::uint16_t>(xxh3_64(slice.value));
+  const auto known = std::ranges::find(paths_, hash, &Path::hash);
+  if (known != paths_.end()) return &*known;
+  return paths_.size() < kBaselinePathsMax ? &paths_.emplace_back(Path{.hash = hash}) : nullptr;
+}
+
+// Each path is compared with its own past, so that another mix of requests is not slowness.
+HopChange LatencyBaseline::without_long_polls(const model::PairCounts& pair) {
+  HopChange change;
+  for (const model::TrafficSlice& slice : pair.slices) {
+    const Path* path = path_of(slice);
+    if (path == nullptr || path->timed < 1 || path->is_long_poll()) continue;
+    const HopTally now = HopTally::of_slice(slice);
+    change.now.add(now);
+    change.before.add({.timed = now.timed, .waited = now.timed * path->waited / path->timed});
+  }
+  return change;
+}
+
+bool LatencyBaseline::has_long_polls() const {
+  return std::ranges::any_of(paths_, &Path::is_long_poll) &&
+         std::ranges::any_of(
+             paths_, [](const Path& path) { return path.timed >= kFastPathCalls && !path.is_long_poll(); });
+}
+
+void LatencyBaseline::learn(const model::PairCounts& pair, const Verdict& verdict) {
   if (latency_total(verdict.counts) <= 0) return;
+  for (const model::TrafficSlice& slice : pair.slices) {
+    Path* path = path_of(slice);
+    if (path == nullptr) continue;
+    path->timed = 0.98F * path->timed + slice_extra(slice, model::SliceCount::Timed);
+    path->waited = 0.98F * path->waited + slice_extra(slice, model::SliceCount::Micros) / 1e6F;
+  }
   const float weight = verdict.slow < 0.05F * latency_total(verdict.counts) ? 1 : 0.1F;
   for (std::size_t i = 0; i < counts_.size(); ++i)
     counts_[i] = counts_[i] * (1 - 0.02F * weight) + verdict.counts[i] * weight;

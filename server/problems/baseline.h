@@ -1,12 +1,14 @@
 // What is usual for the calls of one pair, and how a step differs from it. No I/O; one thread at a time.
 #pragma once
 
-#include "model/telemetry/traffic_history.h"
+#include "server/problems/hop_history.h"
 
 namespace mesh::server {
 
 using LatencyCounts = std::array<float, model::kTrafficLatencyBounds.size() + 1>;
 
+[[nodiscard]] float pair_column(const model::PairCounts& pair, std::size_t column);
+[[nodiscard]] float slice_extra(const model::TrafficSlice& slice, model::SliceCount which);
 [[nodiscard]] bool slice_is(const model::TrafficSlice& slice, model::TrafficDimension dimension);
 [[nodiscard]] float calls_from_bucket(std::span<const std::uint64_t> latencies, std::size_t first);
 // The upper bound of the bucket that holds the quantile, or 0 without calls.
@@ -14,21 +16,17 @@ using LatencyCounts = std::array<float, model::kTrafficLatencyBounds.size() + 1>
 // The calls that are not errors, but got no 1xx, 2xx or 304 response either.
 [[nodiscard]] float unsuccessful_calls(const model::TrafficSlice& slice);
 
-// A run of steps in which a quantity was far from its earlier level. All zero if there has been none.
-struct Shift {
-  WallTime since;
-  WallTime latest;
-  float from = 0;
-  float to = 0;
-};
-
+// A quantity's level, and the latest run of steps in which it was far higher than before.
 struct Trend {
   float usual = 0;
-  Shift rise;  // to at least `factor` times the earlier level
-  Shift fall;  // by a third more than that factor
+  StepRange rise;
+  float from = 0;
+  float to = 0;
 
-  // Changes smaller than `floor` are noise.
-  void add(float value, float floor, WallTime start, float factor = 3);
+  // A rise of under `floor` is noise.
+  void add(float value, float factor, float floor, WallTime start);
+  // Whether the rise began about when the range did, and lasted about as long.
+  [[nodiscard]] bool rises_in(StepRange range) const;
 };
 
 // Notices a destination that stops responding, although no call ends.
@@ -43,16 +41,17 @@ class ResponseFlow {
   void add(const Step& step, WallTime start);
 
   [[nodiscard]] bool unresponsive() const;
+  // Whether two steps in a row, up to about `step`, had no response.
+  [[nodiscard]] bool was_silent(WallTime step) const;
   [[nodiscard]] const Step& usual() const { return usual_; }
-  // The latest run of steps without a response. `to` is 1 if the caller spoke last, and 2 if it surely waits.
-  [[nodiscard]] const Shift& silence() const { return silence_; }
+  [[nodiscard]] StepRange silence() const { return silence_; }
 
  private:
-  Shift silence_;
+  StepRange silence_;
   Step usual_;
   std::uint8_t answered_steps_ = 0;    // since the last unanswered one
   std::uint8_t unanswered_steps_ = 0;  // in a row
-  bool silent_ = false;                // `silence_` includes the latest step
+  bool awaited_ = false;               // the caller surely expects a response
 };
 
 class StatusBaseline {
@@ -78,14 +77,30 @@ class LatencyBaseline {
     LatencyCounts counts{};  // without the paths that have always been slow, such as long polls
     std::size_t bucket = 0;  // the first that is slow, compared with the past or with the other instances
     float slow = 0;
+    std::size_t mean_bucket = 0;  // the first above the mean if that has doubled, and otherwise zero
+
+    // Also counts the calls from this bucket on as slow.
+    void count_from(std::size_t first);
   };
   [[nodiscard]] Verdict judge(const model::PairCounts& pair);
-  void learn(const Verdict& verdict);
-  [[nodiscard]] float p99() const { return steps_ >= 2 ? quantile_bound(counts_, 0.99F) : 0; }
+  void learn(const model::PairCounts& pair, const Verdict& verdict);
+  [[nodiscard]] bool has_long_polls() const;
+  // The step's requests on the other paths, and the time that these would usually take.
+  [[nodiscard]] HopChange without_long_polls(const model::PairCounts& pair);
 
  private:
+  struct Path {
+    std::uint16_t hash = 0;
+    std::uint16_t fast_calls = 0;  // in a row, until there are enough
+    float timed = 0;               // these two fade
+    float waited = 0;
+
+    [[nodiscard]] bool is_long_poll() const { return waited > 2.5F * timed; }
+  };
+  [[nodiscard]] Path* path_of(const model::TrafficSlice& slice);
+
   LatencyCounts counts_{};
-  std::vector<std::pair<std::uint16_t, std::uint16_t>> paths_;  // hash, and fast calls in a row
+  std::vector<Path> paths_;
   float ceiling_ = 0;  // of the slow bucket; it rises so slowly that a gradual slowdown is not learned
   std::uint8_t steps_ = 0;
 };

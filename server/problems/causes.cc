@@ -1,91 +1,23 @@
 #include "server/problems/causes.h"
 
 #include "base/near_miss.h"
-#include "base/text/scan.h"
+#include "model/catalog/is_routed.h"
 #include "model/policy/authorize.h"
 #include "model/routing/route_chain.h"
 #include "model/telemetry/checks.h"
+#include "server/problems/changes.h"
+#include "server/problems/clues.h"
 #include "server/problems/denial_advice.h"
 #include "server/problems/problem_text.h"
+#include "server/problems/reason_rules.h"
+#include "server/problems/shortage.h"
 
 namespace mesh::server {
 namespace {
 
-constexpr std::string_view kRoutingKinds =
-    "service-router service-splitter service-resolver http-route tcp-route";
-constexpr Duration kRegistrationLead = seconds(20);  // time for a new instance's first check to pass
-constexpr Duration kAddressChangeTime =
-    seconds(30);  // for calls to fail before and after the catalog has one
-constexpr ReasonSet kNoInstanceReasons{ReasonCode::NoHealthyInstance, ReasonCode::NoRoute};
-
-// In `cause` and `advice`, {0} is the destination and {1} its callers.
-struct ReasonRule {
-  ReasonSet reasons;
-  model::ProblemRule rule;
-  std::string_view cause;
-  std::string_view changes;  // the kinds of change that can have this effect
-  std::string_view advice;
-};
-constexpr ReasonRule reason_rule(ReasonSet reasons, model::ProblemRule rule, const char* cause,
-                                 const char* changes, const char* advice = "") {
-  return {reasons, rule, cause, changes, advice};
-}
-constexpr ReasonRule kReasonRules[] = {
-    reason_rule({ReasonCode::DeniedByIntention, ReasonCode::NoLongerAllowed}, "denied",
-                "An intention denies calls from {1} to {0}.", "intention grant"),
-    reason_rule({ReasonCode::DeniedByDefault}, "denied",
-                "No intention allows these calls from {1} to {0}, so they are denied by default.",
-                "intention grant cluster"),
-    reason_rule({ReasonCode::TokenRequired, ReasonCode::ClaimsNotAllowed}, "denied",
-                "Calls from {1} to {0} are denied because they lack an acceptable JWT or API key.",
-                "intention jwt-provider service-defaults"),
-    reason_rule({ReasonCode::DeniedByAuthorizer}, "denied",
-                "The external authorizer of {0} denies calls from {1}.", "service-defaults"),
-    reason_rule({ReasonCode::CallerNotAllowed, ReasonCode::CallerAmbiguous}, "denied",
-                "Calls to {0} are denied because the calling process is not identified as {1}.", ""),
-    reason_rule({ReasonCode::NoAuthorizer}, "authorizer", "The external authorizer of {0} is unavailable.",
-                "service-defaults"),
-    reason_rule({ReasonCode::NoTokenKeys}, "authorizer",
-                "The JWT signing keys that {0} needs are unavailable.", "jwt-provider"),
-    reason_rule({ReasonCode::PolicyUnavailable}, "authorizer",
-                "{1} cannot check the login, contract or quota of calls to {0}.",
-                "jwt-provider openapi http-route service-router"),
-    reason_rule({ReasonCode::RateLimited}, "rate-limit", "The rate limit of {0} rejects calls from {1}.",
-                "service-defaults"),
-    reason_rule({ReasonCode::ConnectionLimit}, "connection-limit",
-                "The connection limit of {0} rejects calls from {1}.",
-                "service service-defaults proxy-defaults", "Add instances, or raise MaxInboundConnections."),
-    reason_rule({ReasonCode::UpstreamLimit}, "circuit-breaker",
-                "The circuit breaker of {1} rejects calls to {0}.",
-                "service-defaults ingress-gateway api-gateway"),
-    reason_rule({ReasonCode::Overloaded, ReasonCode::MessageTooLarge}, "limit",
-                "Calls to {0} exceed a limit of the proxy, or its application reads UDP too slowly.",
-                "service"),
-    reason_rule({ReasonCode::FaultInjected}, "fault-injection",
-                "Fault injection in the service-router of {0} fails these calls.", "service-router"),
-    reason_rule({ReasonCode::ConnectRefused}, "not-listening",
-                "{0} refuses connections: its application is not listening on the registered port.",
-                "service", "Start the application of {0}, or correct its registered port."),
-    reason_rule({ReasonCode::PortUnknown}, "unknown-port",
-                "The definition of {0} does not fit the calls from {1}: the port is missing or has another "
-                "protocol, or the address does not resolve.",
-                "service",
-                "Check the ports, protocol and address in the definition of {0}. The backend of an "
-                "http-route needs an HTTP protocol, such as 'protocol: http'."),
-    reason_rule({ReasonCode::ConnectTimeout}, "not-accepting", "{0} does not accept connections in time.",
-                "service"),
-    reason_rule({ReasonCode::ResetByDestination}, "reset",
-                "{0} accepts connections and then resets or closes them.", "service",
-                "Read the log of {0}. If it closes HTTP connections that other requests share, set "
-                "single_use_connections in its service-defaults."),
-    reason_rule(kTimeoutReasons, "timeout", "{0} does not respond before its callers time out.",
-                "service service-router service-resolver service-defaults proxy-defaults"),
-    reason_rule(kTrustReasons, "tls", "A TLS handshake on the way from {1} to {0} fails.", "mesh"),
-};
-
-std::string rough_seconds(double value) {
-  return value < 1 ? fmt::format("{:.3g} ms", value * 1000) : fmt::format("{:g} s", value);
-}
+constexpr Duration kRegistrationLead = seconds(20);   // time for a new instance's first check to pass
+constexpr Duration kDeploymentLead = seconds(40);     // for a fault that few requests reveal
+constexpr Duration kAddressChangeTime = seconds(30);  // of failures, before and after the catalog has it
 
 // `status` is a value of the status dimension.
 std::string status_text(const std::string& status) {
@@ -118,8 +50,8 @@ const model::Intention* mistyped_intention(const ProblemInput& input, std::strin
   // Intentions are indexed by destination, so a mistyped destination is found only through a recent change.
   std::vector<const model::Intention*> candidates = catalog.intentions_to(destination);
   for (const model::ProblemEvent& event : input.events) {
-    if (event.kind == "intention" && event.services.size() == 2 && event.services[1] == source)
-      candidates.push_back(catalog.intention_between(source, event.services[0]));
+    if (event.kind == "intention" && event.source == source)
+      candidates.push_back(catalog.intention_between(source, event.destination));
   }
   for (const model::Intention* rule : candidates) {
     if (rule == nullptr || (rule->permissions.empty() && rule->action != model::IntentionAction::Allow))
@@ -134,17 +66,19 @@ class SymptomDiagnosis {
   using enum model::TrafficDimension;
 
  public:
-  SymptomDiagnosis(const Symptom& symptom, const CauseContext& context)
-      : symptom_(symptom), context_(context) {}
+  SymptomDiagnosis(LocatedSymptom& located, const CauseContext& context)
+      : located_(located), context_(context) {}
 
   model::Problem run() {
     describe_symptom();
-    const bool explained =
-        blame_peer() || blame_finding() || blame_check() || blame_network() || blame_missing_instances();
-    if (!explained && !blame_reason()) blame_application();
+    const bool explained = blame_peer() || blame_finding() || blame_check() || blame_link() ||
+                           blame_network() || blame_missing_instances();
+    if (!explained && !blame_silence() && !blame_reason()) blame_application();
     add_probe();
     add_events();
-    if (!explained) weigh_clues();
+    const bool decided = !explained && add_clues();
+    add_shortage(decided);
+    if (!explained && !decided && problem_.resource.empty() && !located_.change) add_account();
     if (mistyped_ != nullptr) {
       problem_.cause += fmt::format(" There is an intention {} -> {}; did you mean {} -> {}?",
                                     mistyped_->source, mistyped_->destination, symptom_.source, service_);
@@ -157,11 +91,13 @@ class SymptomDiagnosis {
   }
 
  private:
-  [[nodiscard]] Factor factor(model::TrafficDimension by) const { return common_factor(symptom_, by); }
+  [[nodiscard]] Factor factor(model::TrafficDimension by) const {
+    return common_factor(symptom_.breakdown, symptom_.kind, by);
+  }
   [[nodiscard]] const model::Catalog& catalog() const { return context_.input.catalog; }
   [[nodiscard]] std::string instance_text() const {
-    const auto [host, id] = split_instance(instance_.value);
-    return fmt::format("instance {} on {}", id, host);
+    const model::FindingSubject subject = model::instance_subject(instance_.value);
+    return fmt::format("instance {} on {}", subject.instance, subject.node);
   }
   void conclude(model::ProblemRule rule, std::string cause) {
     problem_.rule = rule;
@@ -171,6 +107,7 @@ class SymptomDiagnosis {
   bool adopt(const model::Problem& fault) {
     problem_.id = fault.id;
     problem_.node = fault.node;
+    if (fault.rule->infrastructure && fault.rule != "finding") problem_.title = fault.title;
     conclude(fault.rule, fault.cause);
     merge_details(problem_, fault);  // a host may have thousands of services, each with a symptom
     problem_.since = symptom_.since;
@@ -184,11 +121,11 @@ class SymptomDiagnosis {
     problem_.severity =
         symptom_.critical ? model::ProblemSeverity::Critical : model::ProblemSeverity::Warning;
     problem_.services = {problem_.service = service_};
-    problem_.named_services = context_.sources;
+    problem_.named_services = located_.sources;
     problem_.since = symptom_.since;
     problem_.has_traffic = true;
     const std::string calls =
-        fmt::format("{:.0f} recent calls from {} to {}", recent.calls, name_list(context_.sources), service_);
+        fmt::format("{:.0f} recent calls from {} to {}", recent.calls, name_list(located_.sources), service_);
     std::string& figures = problem_.evidence.emplace_back();
     if (symptom_.kind == SymptomKind::Errors) {
       problem_.title = (symptom_.critical ? "Calls to " : "Some calls to ") + service_ + " are failing";
@@ -198,13 +135,12 @@ class SymptomDiagnosis {
       problem_.title = fmt::format("Calls to {} are slow", service_);
       figures = fmt::format("{:.0f} of {} took longer than {}.", recent.slow, calls,
                             rough_seconds(symptom_.slow_above));
-      if (symptom_.usual_p99 > 0)
-        problem_.evidence.push_back("Usually, 99% take at most " + rough_seconds(symptom_.usual_p99) + ".");
     } else {
       problem_.title = fmt::format("Calls to {} succeed only after a retry", service_);
       figures =
           fmt::format("Of {}, {:.0f} had to be retried.", calls, std::min(recent.calls, recent.retried));
     }
+    if (recent.calls == 0) problem_.evidence.clear();  // only the path has figures
     if (symptom_.lasting > 0)
       problem_.evidence.push_back(fmt::format(
           "This has lasted or recurred, and affected {:.0f}% of the calls in the last two minutes.{}",
@@ -216,12 +152,12 @@ class SymptomDiagnosis {
       problem_.common.push_back({std::string(enum_text(dimension)), found.value, rounded_figure(found.share),
                                  rounded_figure(found.call_share)});
     }
-    problem_.named_nodes = {host_.value, caller_host_.value, split_instance(instance_.value).first};
+    problem_.named_nodes = {host_.value, caller_host_.value, model::instance_subject(instance_.value).node};
   }
 
   bool blame_peer() {
-    const bool network = reason_.in(kNetworkReasons);
-    if (!model::is_peer_key(service_) || !(network || reason_.in(kNoInstanceReasons))) return false;
+    const bool network = reason_.has(ReasonTrait::Network);
+    if (!model::is_peer_key(service_) || !(network || reason_.has(ReasonTrait::NoInstance))) return false;
     const auto [peer, name] = model::ServiceKey::parse(service_);
     const bool known = catalog().peering(peer) != nullptr;
     if (!known) {
@@ -239,7 +175,7 @@ class SymptomDiagnosis {
       return false;
     }
     if (problem_.rule == "unreachable-peer") problem_.id = "peer " + peer;
-    if (!network) changes_ = kRoutingKinds;
+    routes_ = !network;
     add_name(problem_.named_kinds, "peering");
     if (known)
       problem_.actions.push_back(
@@ -249,21 +185,14 @@ class SymptomDiagnosis {
 
   // A doctor check is the cause if it can have this effect, and fails on the hosts of most bad calls.
   bool blame_finding() {
-    std::string checks = is_denial_reason(reason_) || reason_.in(kNoInstanceReasons) ? "" : "mtu";
-    if (reason_.code == ReasonCode::NoTokenKeys) checks = "tokens";
-    if (reason_.in(kTrustReasons)) checks = "clock certificates identity service-tls";
-    if (reason_.in(kNetworkReasons)) checks += " ports address descriptors";
-    if (reason_.empty() || reason_.in(kTimeoutReasons) ||
-        reason_.in({ReasonCode::Overloaded, ReasonCode::Internal, ReasonCode::ResetByDestination}))
-      checks += " data descriptors tasks dns";
-    std::map<std::string_view, double> shares;
+    std::map<model::CheckName, double> shares;
     for (const HostFinding& found : context_.input.findings) {
-      const model::CheckName& check = found.finding.check;
-      if (!is_among(check, checks) || (found.finding.level != model::FindingLevel::Error && check != "clock"))
-        continue;
+      const model::CheckName check = found.finding.check;
+      if (!(reason_.empty() ? check->explains_application : reason_.has(check->explains))) continue;
+      if (found.finding.level != model::FindingLevel::Error && check != "clock") continue;
       const bool either_end = check == "mtu" || (!reason_.empty() && check != "dns");
       shares[check] += share_on_host(symptom_, found.node, either_end);
-      if (check == "service-tls" ? found.finding.where != service_ : shares[check] < 0.6) continue;
+      if (check == "service-tls" ? found.finding.subject.service != service_ : shares[check] < 0.6) continue;
       return adopt(finding_problem(found));
     }
     return false;
@@ -271,9 +200,8 @@ class SymptomDiagnosis {
 
   // A caller's host has probed the instance in `where`. Such a finding alone raises no problem.
   void add_probe() {
-    const bool garbled = reason_.in({ReasonCode::ProtocolError, ReasonCode::ResetByDestination});
     if (problem_.rule == "finding" ||
-        !(garbled || reason_.in(kNetworkReasons) || reason_.in(kTimeoutReasons)))
+        !reason_.has(ReasonTrait::Garbled | ReasonTrait::Network | ReasonTrait::Timeout))
       return;
     for (const HostFinding& found : context_.input.findings) {
       const model::Finding& probe = found.finding;
@@ -282,10 +210,11 @@ class SymptomDiagnosis {
                (instance_.value.empty() || instance_.value == probe.where);
       };
       if (probe.check != "traffic" || (!caller_host_.value.empty() && caller_host_.value != found.node) ||
-          std::ranges::none_of(symptom_.slices, failed))
+          std::ranges::none_of(symptom_.breakdown.slices, failed))
         continue;
-      const auto [host, id] = split_instance(probe.where);
-      const model::ServiceInstance* instance = catalog().instance(catalog().node_id_of(host), id);
+      const std::string& host = probe.subject.node;
+      const model::ServiceInstance* instance =
+          catalog().instance(catalog().node_id_of(host), probe.subject.instance);
       if (instance == nullptr && !model::is_peer_key(host)) continue;
       // A route may have led to another service or peer, which the text names.
       add_name(problem_.named_services, instance != nullptr            ? instance->name
@@ -305,16 +234,41 @@ class SymptomDiagnosis {
   bool blame_check() {
     const CheckWatch& checks = context_.checks;
     for (const CheckProblem* check : checks.of(service_))
-      if (check->problem.rule == "flapping" && symptom_.restart_like) return adopt(check->problem);
-    const bool none = reason_.in(kNoInstanceReasons);
-    if (!none && (host_.value.empty() || is_denial_reason(reason_))) return false;
+      if (check->problem.rule == "flapping" && symptom_.restart_like)
+        return adopt(diagnose_check(*check, context_.input));
+    const bool none = reason_.has(ReasonTrait::NoInstance);
+    if (!none && (host_.value.empty() || reason_.has(ReasonTrait::Denial))) return false;
     const CheckProblem* check = checks.outage_of(service_, none ? std::string_view() : host_.value);
     // A symptom outlasts its cause until good calls prove the recovery.
     if (check == nullptr && none)
       check = checks.recovery_after(service_, symptom_.latest - model::kTrafficStep);
     if (check == nullptr || (none ? !check->outage : check->problem.kind != "host")) return false;
-    if (check->problem.kind == "host" && !check->recovered) problem_.title = check->problem.title;
-    return adopt(with_events(check->problem, context_.input.events));
+    return adopt(diagnose_check(*check, context_.input));
+  }
+
+  // The hosts at both ends of the calls.
+  [[nodiscard]] std::set<std::string> hop_hosts() const {
+    std::set<std::string> hosts{host_.value, caller_host_.value};
+    for (const std::string& service : {hop_.pair.first, service_})
+      for (const model::InstanceView& view : catalog().instances_of(service)) hosts.insert(view.node->name);
+    return hosts;
+  }
+
+  // A call may need several round trips, and a lost segment delays the calls behind it.
+  bool blame_link() {
+    if (!hop_.waits || !(reason_.empty() || reason_.has(ReasonTrait::Waited))) return false;
+    const float least = std::max(0.001F, std::min(hop_.change.added_wait(), 1.0F) / 5);
+    const float delay = hop_.change.delay_wait();
+    const float loss = hop_.change.loss_wait();
+    std::optional<model::Problem> fault;
+    if (delay >= std::max(least, loss)) fault = context_.links.slowest(hop_hosts());
+    for (const model::Problem& lossy : context_.packet_loss)
+      if (!fault && share_on_host(symptom_, lossy.node, true) >= 0.5) fault = lossy;
+    if (!fault && loss >= least && !symptom_.silent && reason_.empty())
+      fault = context_.links.lossiest(hop_hosts());
+    if (!fault) return false;
+    dimension_ = "host";
+    return adopt(*fault);
   }
 
   // The zone of the failing instances, if other zones cannot reach most of its hosts.
@@ -338,7 +292,7 @@ class SymptomDiagnosis {
   }
 
   [[nodiscard]] bool is_relevant_move(const model::ProblemEvent& event) const {
-    return event.kind == "node" && reason_.in(kNetworkReasons) &&
+    return event.kind == "node" && reason_.has(ReasonTrait::Network) &&
            share_on_host(symptom_, event.node, true) > 0;
   }
 
@@ -372,9 +326,16 @@ class SymptomDiagnosis {
   }
 
   bool blame_network() {
-    if (!reason_.in(kNetworkReasons)) return false;
+    if (!reason_.has(ReasonTrait::Network)) return false;
     dimension_ = "host";
     if (blame_address_change()) return true;
+    for (const std::string& host : {host_.value, caller_host_.value}) {
+      const auto shortage = find_shortage(context_.input, {"", host, located_.range(), 1});
+      if (!shortage || !shortage->host_wide || reason_.code == ReasonCode::HostUnreachable) continue;
+      problem_.cause = fmt::format("Calls to {} do not get through in time.", service_);
+      name_shortage(problem_, *shortage);
+      return true;
+    }
     for (const model::Problem& loss : context_.packet_loss)
       if (share_on_host(symptom_, loss.node, true) >= 0.6) return adopt(loss);
     const std::string& from = caller_host_.value;
@@ -392,8 +353,9 @@ class SymptomDiagnosis {
     const auto elsewhere = [&](const SliceTally& slice) {
       return slice.dimension == CallerHost && slice.value != from && slice.value != to;
     };
-    const bool reached = context_.links.destinations.contains(to) ||
-                         (caller_host_.stands_out && std::ranges::any_of(symptom_.slices, elsewhere));
+    const bool reached =
+        context_.links.destinations.contains(to) ||
+        (caller_host_.stands_out && std::ranges::any_of(symptom_.breakdown.slices, elsewhere));
     const bool others_reach_it = to.empty() ? local_fault : !several_callers && (several_hosts || reached);
     if (!zone.empty()) {
       problem_.id = "zone " + zone;
@@ -430,8 +392,9 @@ class SymptomDiagnosis {
   }
 
   bool blame_missing_instances() {
-    if (!reason_.in(kNoInstanceReasons)) return false;
-    changes_ = fmt::format("{} service exported-services peering", kRoutingKinds);
+    if (!reason_.has(ReasonTrait::NoInstance)) return false;
+    changes_ = {"service", "exported-services", "peering"};
+    routes_ = true;
     const Factor subset = factor(Subset);
     const std::string target = subset.value.empty() ? missing_route_target(catalog(), service_) : "";
     const bool routed = is_routed(catalog(), service_);
@@ -449,7 +412,8 @@ class SymptomDiagnosis {
           "Register an instance of {}, or correct the name that {} calls.", service_, symptom_.source))};
     } else if (!has_usable_instance(catalog(), service_)) {
       conclude("no-instance", fmt::format("Every instance of {} fails a health check.", service_));
-      changes_.clear();
+      changes_ = {};
+      routes_ = false;
     } else {
       const std::string part =
           subset.value.empty() ? "a service, subset or port" : "a subset, " + subset.value + ",";
@@ -489,33 +453,53 @@ class SymptomDiagnosis {
     return {};
   }
 
+  bool blame_silence() {
+    if (!symptom_.silent) return false;
+    const model::FindingSubject part = model::instance_subject(*symptom_.silent);
+    const std::string subject =
+        part.instance.empty() ? service_
+                              : fmt::format("Instance {} of {} on {}", part.instance, service_, part.node);
+    problem_.title = subject + " does not respond";
+    problem_.kind = "errors";
+    conclude("stalled",
+             fmt::format("{} has stopped responding on its open connections: {} sends data to it and "
+                         "receives none.",
+                         subject, hop_.pair.first));
+    problem_.actions = {
+        advice_action("Check whether it is frozen, overloaded or waiting for a lock, and whether "
+                      "the network drops its packets.")};
+    problem_.named_nodes.push_back(part.node);
+    return true;
+  }
+
   bool blame_reason() {
-    const auto* rule =
-        std::ranges::find_if(kReasonRules, [&](const ReasonRule& row) { return reason_.in(row.reasons); });
+    const auto* rule = std::ranges::find_if(kReasonRules, [this](const ReasonRule& row) {
+      return reason_.code && std::ranges::count(row.reasons, reason_.code) > 0;
+    });
     if (rule == std::end(kReasonRules)) return false;
     const std::string place = locate();
-    conclude(rule->rule, fmt::format(fmt::runtime(rule->cause), service_, name_list(context_.sources)));
+    conclude(rule->rule, fmt::format(fmt::runtime(rule->cause), service_, name_list(located_.sources)));
     if (rule->rule == "reset" && factor(Status).value.starts_with('2'))
       problem_.cause =
           fmt::format("{} begins its responses and then resets or closes the connection.", service_);
     changes_ = rule->changes;
-    if (is_among(rule->rule, "denied circuit-breaker")) {
+    if (rule->rule.in({"denied", "circuit-breaker"})) {
       problem_.id = fmt::format("{} {} {}", rule->rule, symptom_.source, service_);
       problem_.node.clear();
     }
     if (!place.empty())
       problem_.cause += fmt::format(" This affects only {}.", place);
     else if (!instance_.value.empty() &&
-             is_among(rule->rule, "not-listening unknown-port not-accepting reset timeout"))
+             rule->rule.in({"not-listening", "unknown-port", "not-accepting", "reset", "timeout"}))
       problem_.cause += fmt::format(" The calls go to {}.", instance_text());
-    if (factor(Subset).stands_out) changes_ += fmt::format(" {}", kRoutingKinds);
+    routes_ = factor(Subset).stands_out;
 
     const std::string& limited = rule->rule == "circuit-breaker" ? symptom_.source : service_;
     if (rule->rule == "denied") {
       problem_.title = fmt::format("Calls from {} to {} are denied", symptom_.source, service_);
       problem_.denial = true;
       problem_.actions = denial_actions(context_.input, symptom_, reason_);
-    } else if (is_among(rule->rule, "rate-limit circuit-breaker")) {
+    } else if (rule->rule.in({"rate-limit", "circuit-breaker"})) {
       if (catalog().config_entry(model::ConfigKind::ServiceDefaults, limited) != nullptr)
         problem_.actions = {command_action("Review the limit.", "config show service-defaults", limited)};
       for (const auto kind : {model::ConfigKind::IngressGateway, model::ConfigKind::ApiGateway})
@@ -531,28 +515,42 @@ class SymptomDiagnosis {
     return true;
   }
 
-  void blame_application() {
+  [[nodiscard]] std::string application_effect() const {
+    const auto& [before, now] = hop_.change;
+    const bool timed = now.figures().time && hop_.change.is_slower(1.5F, 0);
+    const std::string time =
+        timed ? fmt::format("in {} instead of {}", rough_seconds(now.mean()), rough_seconds(before.mean()))
+              : "slowly";
+    if (symptom_.hangs) return "leaves some requests waiting without a response";
+    if (symptom_.kind == SymptomKind::Slow) return "responds " + time;
+    if (hop_.cue == Cue::ErrorReplies)
+      return fmt::format("reports an error in {:.0f}% of its replies instead of {:.0f}%{}",
+                         100 * now.error_reply_share(), 100 * before.error_reply_share(),
+                         hop_.waits ? ", and responds " + time : "");
+    if (hop_.cue == Cue::Reconnects)
+      return fmt::format("probably closes its connections: {} reconnects {:.3g} times per second",
+                         hop_.pair.first, now.per_second(now.calls));
+    if (!reason_.empty()) return "fails with " + reason_.text;
+    if (symptom_.kind == SymptomKind::Retried) return "returns errors that retries hide";
     const std::string status = factor(Status).value;
-    std::string effect = status.empty() ? "fails" : "returns " + status_text(status);
-    if (symptom_.kind == SymptomKind::Slow)
-      effect = symptom_.hangs ? "leaves some requests waiting without a response" : "responds slowly";
-    else if (!reason_.empty())
-      effect = "fails with " + reason_.text;
-    else if (symptom_.kind == SymptomKind::Retried)
-      effect = "returns errors that retries hide";
+    return status.empty() ? "fails" : "returns " + status_text(status);
+  }
+
+  void blame_application() {
     dimension_ = "instance";
+    problem_.rule = "unknown";
     const std::string place = locate();
+    const std::string only = instance_.share < 0.95 ? "" : " at " + instance_text();
+    problem_.cause = fmt::format("{} {}{}.", service_, application_effect(),
+                                 place.empty() ? only : ", but only for " + place);
     const bool subset = factor(Subset).stands_out;
-    changes_ = instance_.stands_out && !subset ? "service"
-                                               : fmt::format("service service-defaults {}", kRoutingKinds);
-    only_latest_changes_ = !subset && !instance_.stands_out;
-    if (!place.empty()) {
-      problem_.cause = fmt::format("{} {}, but only for {}.", service_, effect, place);
-      if (!subset && problem_.rule == "path") changes_ = "service service-router";
-      return;
-    }
-    conclude("unknown", fmt::format("{} {}{}.", service_, effect,
-                                    instance_.share < 0.95 ? "" : " at " + instance_text()));
+    const bool instance = instance_.stands_out && !subset;
+    changes_ = instance ? EventKinds{"service"} : EventKinds{"service", "service-defaults"};
+    routes_ = !instance && (subset || problem_.rule != "path");
+    if (problem_.rule == "path") changes_ = {"service", "service-router"};
+    only_latest_changes_ = !subset && !instance;
+    if (hop_.cue == Cue::ErrorReplies) problem_.rule = "error-replies";
+    if (hop_.cue == Cue::Reconnects) problem_.rule = "reconnects";
   }
 
   // The splitter that the event changed, if its canary was rolled back after the symptom began.
@@ -569,12 +567,11 @@ class SymptomDiagnosis {
 
   [[nodiscard]] bool concerns(const model::ProblemEvent& event) const {
     const auto names = [&](std::string_view name) { return lists(event, name) || lists(event, "*"); };
-    if (is_among(event.kind, "intention grant"))
-      return (is_denial_reason(reason_) && rule_matches_pair(event, symptom_.source, service_)) ||
+    if (event.kind.in({"intention", "grant"}))
+      return (reason_.has(ReasonTrait::Denial) && rule_matches_pair(event, symptom_.source, service_)) ||
              (mistyped_ != nullptr && rule_matches_pair(event, mistyped_->source, mistyped_->destination));
-    const bool start_up =
-        event.kind == "service" ? event.action == "created" : event.summary.ends_with("to passing.");
-    if (start_up && event.time < symptom_.since - kRegistrationLead) return false;
+    const bool start_up = event.kind == "service" ? event.action == "created" : event.passing;
+    if (start_up && event.time < located_.start - kRegistrationLead) return false;
     if (event.kind == "check") return names(service_) && (host_.value.empty() || event.node == host_.value);
     if (event.kind == "service" && event.action == "created" && instance_.stands_out)
       return event.name == instance_.value;
@@ -586,21 +583,27 @@ class SymptomDiagnosis {
       return !event.node.empty() && (event.node == problem_.node || event.node == host_.value);
     if (reason_.code == ReasonCode::UpstreamLimit && names(symptom_.source)) return true;
     // A route of another service that the caller uses may have redirected the calls to a missing service.
-    if (is_among(event.kind, kRoutingKinds) && problem_.rule == "no-instance" &&
-        !catalog().has_service(service_) && context_.pairs.contains({symptom_.source, event.name}))
+    if (event.kind->routing && problem_.rule == "no-instance" && !catalog().has_service(service_) &&
+        context_.graph.pairs.contains({symptom_.source, event.name}))
       return true;
     return names(service_);
   }
 
+  // How long before the problem the event can have caused it.
+  [[nodiscard]] Duration lead_of(const model::ProblemEvent& event) const {
+    if (is_instance_restart(event)) return kDeploymentLead;
+    const bool registration = event.kind == "service";
+    if (registration && event.action == "changed" && event.name == instance_.value)
+      return minutes(1);  // a queue takes time to fill
+    if (registration && problem_.rule != "no-instance") return kRegistrationLead;
+    return only_latest_changes_ ? model::kTrafficStep : Duration(minutes(2));
+  }
+
   [[nodiscard]] bool can_cause(const model::ProblemEvent& event) const {
     if (is_instance_restart(event))
-      return (reason_.empty() || reason_.in(kTimeoutReasons)) &&
-             event.time >= symptom_.since - kRegistrationLead &&
+      return (reason_.empty() || reason_.has(ReasonTrait::Timeout)) && !problem_.rule->infrastructure &&
              (!instance_.stands_out || event.name == instance_.value);
-    if (!is_among(event.kind, changes_)) return false;
-    if (event.kind == "service" && event.action == "changed" && event.name == instance_.value)
-      return event.time >= symptom_.since - minutes(1);  // a queue takes time to fill
-    if (only_latest_changes_ && event.time < symptom_.since - model::kTrafficStep) return false;
+    if (std::ranges::count(changes_, event.kind) == 0 && !(routes_ && event.kind->routing)) return false;
     if (mistyped_ != nullptr && lists(event, mistyped_->source) && lists(event, mistyped_->destination))
       return false;
     // A rollback causes nothing, and a canary does not explain calls that still fail after it.
@@ -612,27 +615,42 @@ class SymptomDiagnosis {
     const bool deleted = event.action == "deleted";
     // A deleted route no longer requires a login, contract or quota.
     if (deleted && event.kind == "http-route" && problem_.rule == "authorizer") return false;
-    if (event.kind != "service") return !deleted || is_among(problem_.rule, "denied no-instance authorizer");
+    if (event.kind != "service") return !deleted || problem_.rule.in({"denied", "no-instance", "authorizer"});
     if (problem_.rule == "no-instance") return event.action != "created";
-    if (event.time < symptom_.since - kRegistrationLead) return false;
     return !deleted && (instance_.value.empty() || event.name == instance_.value);
   }
 
+  // A change that has been named stays first, even after it has left the list of recent events.
   void add_events() {
-    std::vector<model::ProblemEvent>& events = problem_.events;
-    for (const model::ProblemEvent& event : context_.input.events)
-      if (precedes_problem(event, symptom_.since) && concerns(event)) events.push_back(event);
+    std::optional<model::ProblemEvent> named = std::exchange(located_.change, std::nullopt);
+    if (named) named->undoable = false;
+    std::vector<model::ProblemEvent> events;  // newest first
+    for (const model::ProblemEvent& event : context_.input.events) {
+      if (named &&
+          std::tie(event.kind, event.name, event.change) == std::tie(named->kind, named->name, named->change))
+        named->undoable = event.undoable;
+      else if (event.time >= located_.start - minutes(2) && is_before_step(event, symptom_.since) &&
+               concerns(event))
+        events.push_back(event);
+    }
     std::ranges::reverse(events);
-    std::stable_partition(events.begin(), events.end(), [&](const auto& event) { return can_cause(event); });
-    changed_ = !events.empty() && can_cause(events.front());
-    if (changed_) blame_event(events.front());
+    const auto others = std::stable_partition(events.begin(), events.end(), [this](const auto& event) {
+      return can_cause(event) && event.time >= located_.start - lead_of(event);
+    });
+    if (others != events.begin()) located_.change = events.front();
+    if (named) {
+      const bool stays = concerns(*named) && can_cause(*named);
+      events.insert(stays ? events.begin() : events.end(), *named);
+      if (stays) located_.change = named;
+    }
+    problem_.events.insert(located_.change ? problem_.events.begin() : problem_.events.end(), events.begin(),
+                           events.end());
+    if (located_.change) blame_event(*located_.change);
   }
 
   void blame_event(const model::ProblemEvent& event) {
-    const bool instance = is_among(event.kind, "service restart");
-    std::string_view action = event.action;
-    if (instance && is_among(action, "created deleted"))
-      action = action == "deleted" ? "deregistered" : "registered";
+    const bool instance = event.kind.in({"service", "restart"});
+    const std::string_view action = instance ? event.action->of_instance : event.action.view();
     const bool rolled_back = rolled_back_canary(event) != nullptr;
     problem_.since =
         std::max(problem_.since, event.time);  // a symptom is only timed to the start of its step
@@ -645,7 +663,7 @@ class SymptomDiagnosis {
     if (rolled_back)
       problem_.actions = {advice_action("No action is needed: the canary no longer receives calls.")};
     if (problem_.rule == "unknown" ||
-        (!instance && is_among(problem_.rule, "no-instance timeout subset instance path")))
+        (!instance && problem_.rule.in({"no-instance", "timeout", "subset", "instance", "path"})))
       problem_.rule = "change";
     if (instance && event.action != "deleted")
       problem_.actions.push_back(advice_action("If that was a deployment, roll it back."));
@@ -661,57 +679,65 @@ class SymptomDiagnosis {
     undo.kind = "undo";
     undo.change = event.change;
     // Undoing a denial widens access, so the review comes first.
-    const bool widens =
-        is_among(problem_.rule, "denied authorizer tls") || is_among(event.kind, "exported-services peering");
+    const bool widens = problem_.rule->guards_access || event.kind.in({"exported-services", "peering"});
     problem_.actions.insert(widens ? problem_.actions.end() : problem_.actions.begin(), std::move(undo));
   }
 
-  // A lead is added to the cause, but the problem remains that of the failing service.
-  void weigh_clues() {
-    const std::vector<Clue> clues = rank_clues(symptom_, context_);
-    const Evidence best = clues.empty() ? Evidence::Circumstantial : clues[0].evidence;
-    const bool decided = best > Evidence::Lead && clues[0].named;
-    const bool unknown = problem_.rule == "unknown";
-    const bool shown = decided || unknown || (best >= Evidence::Lead && !changed_);
-    // A restart may have emptied a cache, which moves its load to another dependency.
-    const bool restart = std::ranges::any_of(clues, [](const Clue& clue) {
-      return clue.evidence == Evidence::Lead && std::ranges::any_of(clue.suspect.events, is_instance_restart);
-    });
-    model::Problem top;
-    for (const Clue& clue : std::span(clues).first(std::min<std::size_t>(clues.size(), 4))) {
-      const model::Problem& suspect = clue.suspect;
-      const bool leads = clue.evidence == best && (!decided || suspect.id == clues[0].suspect.id);
-      if (shown && (leads || (restart && is_among(suspect.rule, "change dependency")))) {
-        top.cause += " " + suspect.cause;
-        merge_details(top, suspect);
-      } else {
+  // Returns whether one names the cause. A lead is only added to it.
+  bool add_clues() {
+    bool decided = false;
+    for (auto& [suspect, decisive] : find_clues(located_, context_)) {
+      if (decisive && !std::exchange(decided, true))
+        conclude(suspect.rule, suspect.cause + " " + problem_.cause);
+      else if (located_.change)
         problem_.evidence.push_back("At the same time: " + suspect.cause);
-      }
+      else
+        problem_.cause += " Most likely related: " + suspect.cause;
+      const auto position = located_.change && !decisive ? problem_.actions.end() : problem_.actions.begin();
+      problem_.actions.insert(position, suspect.actions.begin(), suspect.actions.end());
       merge_names(problem_, suspect);
     }
-    if (!changed_) problem_.events.insert(problem_.events.begin(), top.events.begin(), top.events.end());
-    if (best >= Evidence::Lead || (!clues.empty() && clues[0].suspect.rule == "unknown"))
-      problem_.actions.insert(problem_.actions.begin(), top.actions.begin(), top.actions.end());
-    if (decided) {
-      const model::Problem& named = clues[0].suspect;
-      if (is_among(named.rule, "stalled host") && !named.title.empty()) problem_.title = named.title;
-      if (!named.service.empty()) problem_.service = problem_.services.emplace_back(named.service);
-      problem_.id = named.id;
-      problem_.node = named.node;
-      conclude(named.rule, fmt::format("{} {}", top.cause.substr(1), problem_.cause));
-    } else if (shown && best >= Evidence::Lead) {
-      problem_.cause += " Most likely related:" + top.cause;
-    } else if (unknown) {
-      const std::string none = instance_.share < 0.95 ? ": no single instance, path" : ": no path";
-      problem_.cause +=
-          " The cause is unknown" + (clues.empty() ? none + ", dependency or change accounts for it."
-                                                   : ". This changed at the same time:" + top.cause);
+    return decided;
+  }
+
+  // A service that has more load or new code may itself be what exhausts its host.
+  void add_shortage(bool overloaded) {
+    const bool possible = reason_.empty() || reason_.has(ReasonTrait::Restart | ReasonTrait::Waited |
+                                                         ReasonTrait::Shortage | ReasonTrait::Occupied);
+    if (!possible || !problem_.resource.empty() || problem_.id != "service " + service_) return;
+    std::optional<Shortage> shortage = find_shortage(context_.input, shortage_query());
+    const bool own = overloaded || located_.change;
+    if (!shortage && !own && hop_.waits) {
+      // The time is measured at the caller's agent, which waits for its own host, too.
+      shortage =
+          find_shortage(context_.input, {hop_.pair.first, {}, located_.range(), shortage_query().wait});
+      if (shortage && !shortage->host_wide) return;
     }
+    if (shortage) name_shortage(problem_, *shortage, own);
+  }
+
+  [[nodiscard]] ShortageQuery shortage_query() const {
+    const std::string instance = symptom_.silent.value_or(instance_.stands_out ? instance_.value : "");
+    const float wait = hop_.change.added_wait();
+    return {service_, instance, located_.range(), !hop_.waits ? 0 : wait > 0 ? wait : 1};
+  }
+
+  // Without a cause, says what the measurements rule out.
+  void add_account() {
+    if (!problem_.rule.in({"unknown", "timeout", "stalled", "error-replies", "reconnects", "instance"}))
+      return;
+    account_for_dependencies(problem_, located_, context_);
+    if (hop_.waits) problem_.cause += " " + calm_resources(context_.input, shortage_query());
+    const char* suspects = !hop_.waits    ? "errors"
+                           : symptom_.tcp ? "locks and slow queries"
+                                          : "locks, exhausted pools and slow calls outside the mesh";
+    problem_.actions.push_back(
+        advice_action(fmt::format("Read the log of {}, and check for {}.", service_, suspects)));
   }
 
   // The caller's host from which the calls fail, if the source also runs elsewhere.
   [[nodiscard]] std::string probe_host() const {
-    if (!caller_host_.stands_out && !reason_.in(kNetworkReasons)) return {};
+    if (!caller_host_.stands_out && !reason_.has(ReasonTrait::Network)) return {};
     const std::vector<model::InstanceView> callers = catalog().instances_of(symptom_.source);
     const auto there = std::ranges::count_if(
         callers, [this](const auto& view) { return view.node->name == caller_host_.value; });
@@ -733,10 +759,13 @@ class SymptomDiagnosis {
     if (local) actions.push_back(command_action("List the recent changes.", "history --service", service_));
   }
 
-  const Symptom& symptom_;
+  LocatedSymptom& located_;
   const CauseContext& context_;
+  const Symptom& symptom_ = located_.symptom;
+  const Hop& hop_ = located_.hop();
   const std::string& service_ = symptom_.destination;
-  FailureReason reason_ = main_reason(symptom_);
+  FailureReason reason_ = hop_.cue == Cue::Absence ? failure_reason(std::string(model::kLookupFailedReason))
+                                                   : main_reason(symptom_);
   Factor instance_ = factor(Instance);
   Factor host_ = factor(Host);
   Factor caller_host_ = factor(CallerHost);
@@ -745,21 +774,16 @@ class SymptomDiagnosis {
                                           ? mistyped_intention(context_.input, symptom_.source, service_)
                                           : nullptr;
   model::Problem problem_;
-  std::string changes_;               // the kinds of change that the rule accepts as a cause
+  EventKinds changes_{};              // that the rule accepts as a cause
+  bool routes_ = false;               // it also accepts changes of routes
   std::string dimension_ = "reason";  // the most useful breakdown
-  bool changed_ = false;              // a change is named as the cause
   bool only_latest_changes_ = false;  // the symptom has many other possible causes
 };
 
 }  // namespace
 
-bool is_denial_reason(const FailureReason& reason) {
-  return std::ranges::any_of(
-      kReasonRules, [&](const ReasonRule& row) { return row.rule == "denied" && reason.in(row.reasons); });
-}
-
-model::Problem diagnose_symptom(const Symptom& symptom, const CauseContext& context) {
-  return SymptomDiagnosis(symptom, context).run();
+model::Problem diagnose_symptom(LocatedSymptom& located, const CauseContext& context) {
+  return SymptomDiagnosis(located, context).run();
 }
 
 }  // namespace mesh::server

@@ -4,7 +4,9 @@
 #include "model/acl/credentials.h"
 #include "model/names.h"
 #include "model/service/sidecar.h"
+#include "server/problems/changes.h"
 #include "server/problems/problem_text.h"
+#include "server/problems/shortage.h"
 
 namespace mesh::server {
 namespace {
@@ -66,7 +68,8 @@ void blame_place(const std::string& id, Place& place, const std::map<std::string
   const bool zone = id.starts_with("zone");
   const auto spared = std::ranges::count_if(services, [&](const auto& name) { return usable.at(name); });
   const bool widespread = hosts.size() > 1 && hosts.size() * 2 > place.up;
-  if (zone ? spared < 2 || !widespread : spared < 2 && services.size() < 3) return;
+  // Two unrelated faults may share a host, but hardly the error of their checks.
+  if (zone ? spared < 2 || !widespread : (spared < 2 || output.empty()) && services.size() < 3) return;
   const std::string where = zone ? "in " + id : "on host " + *hosts.begin();
   for (const auto& entry : place.checks) {
     model::Problem& problem = entry.first->problem;
@@ -95,6 +98,27 @@ bool has_usable_instance(const model::Catalog& catalog, std::string_view service
   }
   return std::ranges::any_of(catalog.instances_of(service),
                              [](const auto& view) { return view.status != model::CheckStatus::Critical; });
+}
+
+model::Problem diagnose_check(const CheckProblem& check, const ProblemInput& input) {
+  model::Problem problem = check.problem;
+  for (auto event = input.events.rbegin(); event != input.events.rend(); ++event) {
+    if (event->node != problem.node || event->time < problem.since - minutes(2) ||
+        !is_before_step(*event, problem.since))
+      continue;
+    const bool own = event->name == event->node || lists(*event, problem.service);
+    if (!own || !event->kind.in({"service", "restart", "node"})) continue;
+    problem.events.push_back(*event);
+    if (problem.rule != "check" || event->action != "changed" || event->time > problem.since) continue;
+    if (problem.cause.size() < 200) problem.cause += " This began after a change: " + event->summary;
+    problem.actions.push_back(advice_action("Revert that change if it was a mistake."));
+  }
+  if (check.instance.empty() || problem.rule == "maintenance") return problem;
+  const StepRange range{problem.since, check.recovered.value_or(input.now)};
+  if (const auto shortage =
+          find_shortage(input, {problem.service, problem.node + "/" + check.instance, range, 1}))
+    name_shortage(problem, *shortage);
+  return problem;
 }
 
 void CheckWatch::update(const model::Catalog& catalog, WallTime now,
@@ -138,7 +162,7 @@ void CheckWatch::note_fall(Failing& failing, WallTime now) {
 // A restart counts as a check that failed and passed again.
 bool CheckWatch::note_restart(const model::Catalog& catalog, const model::ProblemEvent& event) {
   const std::string node_id(catalog.node_id_of(event.node));
-  const std::string id = event.name.substr(event.node.size() + 1);
+  const std::string id = event.instance;
   for (auto at = failing_.lower_bound({node_id, {}}); at != failing_.end() && at->first.first == node_id;
        ++at) {
     const Failing& other = at->second;
@@ -264,8 +288,8 @@ void CheckWatch::describe(const model::Catalog& catalog) {
       problem.evidence.push_back(fmt::format("{} has no healthy instance.", service));
       problem.named_services.push_back(service);
     }
-    problems_.push_back(
-        {std::move(problem), failing.reported, failing.outage, failing.recovered, failing.began});
+    problems_.push_back({std::move(problem), failing.reported, failing.outage, failing.recovered,
+                         failing.began, failing.check.service_id});
     if (problems_.back().problem.rule != "check" || failing.check.service_name.empty() || failing.planned ||
         failing.check.status != model::CheckStatus::Critical || (failing.recovered && !failing.reported))
       continue;

@@ -2,10 +2,8 @@
 // No I/O; one thread at a time.
 #pragma once
 
-#include "model/catalog/catalog.h"
-#include "model/cluster/member.h"
-#include "model/problems/problem.h"
 #include "model/problems/problem_names.h"
+#include "server/problems/problem_finder.h"
 
 namespace mesh::server {
 
@@ -14,13 +12,13 @@ struct CheckProblem {
   bool reported = false;   // otherwise it is brief, planned or over, and only serves to explain failing calls
   bool outage = false;     // it has left a service without a healthy instance
   std::optional<WallTime> recovered;
-  WallTime began;  // unlike the problem's start, also for planned work
+  WallTime began;        // unlike the problem's start, also for planned work
+  std::string instance;  // its ID; empty for a check of the host
 };
 
 [[nodiscard]] bool has_usable_instance(const model::Catalog& catalog, std::string_view service);
-[[nodiscard]] inline bool is_instance_restart(const model::ProblemEvent& event) {
-  return event.kind == "restart" && event.name != event.node;
-}
+// Adds the changes that preceded a check's problem, and the resource that its instance lacks.
+[[nodiscard]] model::Problem diagnose_check(const CheckProblem& check, const ProblemInput& input);
 
 class CheckWatch {
  public:

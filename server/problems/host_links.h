@@ -4,8 +4,7 @@
 #include <map>
 #include <set>
 
-#include "model/problems/problem.h"
-#include "model/telemetry/traffic_history.h"
+#include "server/problems/hop_history.h"
 #include "server/problems/symptom.h"
 
 namespace mesh::server {
@@ -13,9 +12,12 @@ namespace mesh::server {
 class HostLinks {
  public:
   void add_step(const model::TrafficStep& step);
-  void note_blocked(const Symptom& symptom);
+  void note_blocked(const Breakdown& calls);
   // For each host whose links have retransmitted for 30 s, unless a worse host explains that.
   [[nodiscard]] std::vector<model::Problem> packet_loss() const;
+  // The problem of the host, among these, whose links have slowed most or lose most.
+  [[nodiscard]] std::optional<model::Problem> slowest(const std::set<std::string>& hosts) const;
+  [[nodiscard]] std::optional<model::Problem> lossiest(const std::set<std::string>& hosts) const;
 
   // The hosts that completed calls with other hosts in the latest step, and those that could not.
   std::set<std::string> destinations;
@@ -32,7 +34,30 @@ class HostLinks {
     float own = 0;  // retransmits on the links on which it is the worst host
     [[nodiscard]] float score() const { return retransmits * retransmits / std::max(1.0F, segments); }
   };
+  struct RoundTrip {  // in seconds
+    float usual = 0;
+    float raised = 0;  // in the last two minutes, or zero
+    WallTime last_raised;
+    WallTime last_usual;
+    WallTime seen;
+  };
+  struct Delay {  // sums over a host's links
+    float links = 0;
+    float raised_links = 0;
+    float usual = 0;  // of the raised ones
+    float raised = 0;
+    // The other end of a slow link also has links that are not slow, or has fewer.
+    [[nodiscard]] float score() const { return (raised - usual) / (links + 0.5F); }
+  };
+
+  void add_round_trips(const model::TrafficStep& step);
+  void add_round_trip(std::pair<std::string, std::string> link, float seconds, WallTime start);
+  [[nodiscard]] model::Problem loss_problem(const std::string& host, const Loss& loss) const;
+
   std::map<std::string, Loss, std::less<>> losses_;  // by host, for both directions
+  // By the caller's host and the instance's. One of them is empty if the figure is a mean over several.
+  std::map<std::pair<std::string, std::string>, RoundTrip> round_trips_;
+  std::map<std::string, Delay> delays_;  // by host; empty unless a link is slow
 };
 
 }  // namespace mesh::server

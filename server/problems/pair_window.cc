@@ -23,11 +23,6 @@ constexpr HarmRule kHarmRules[] = {
 constexpr Duration kLastingPeriod = minutes(2);
 constexpr double kLastingCallsMin = 6;  // bad ones
 
-constexpr ReasonSet kRestartReasons{
-    ReasonCode::ConnectRefused,  ReasonCode::ResetByDestination, ReasonCode::Draining,
-    ReasonCode::HostUnreachable, ReasonCode::HostLost,           ReasonCode::NoHealthyInstance,
-    ReasonCode::NoRoute,         ReasonCode::InstanceUnknown,    ReasonCode::InstanceReplaced,
-    ReasonCode::NoIdentity,      ReasonCode::ProtocolError};
 constexpr float kRestartSteps = 1.55F;  // one outage of up to 15 s may be a restart
 constexpr float kInstanceRestartSteps = 1.45F;
 constexpr int kEjectionSteps = 8;  // an ejected instance is tried at least once a minute
@@ -40,13 +35,37 @@ constexpr Duration kUnreportedPairHeld = minutes(5);
 constexpr std::uint8_t kHangSteps = 3;
 constexpr std::size_t kPairOutliersMax = 8;
 constexpr std::size_t kPairFlowsMax = 33;
+constexpr std::uint8_t kHighMeanSteps = 4;
+constexpr float kSlowTurnFloor = 0.1F;  // seconds
 
-float pair_column(const model::PairCounts& pair, std::size_t column) {
-  return column < pair.counts.size() ? static_cast<float>(pair.counts[column]) : 0;
+// A blocking read waits all the time, or takes the place of turns. A slow service still gets its requests.
+bool may_be_blocking_reads(const HopChange& change) {
+  const auto& [before, now] = change;
+  const float waiting = now.per_second(now.waited) - before.per_second(before.waited);
+  const bool whole = waiting > 0.9F && std::abs(waiting - std::round(waiting)) < 0.02F;
+  return whole || before.mean() >= kSlowTurnFloor ||
+         now.per_second(now.timed) < before.per_second(before.timed) / 2;
 }
 
-float slice_extra(const model::TrafficSlice& slice, model::SliceCount which) {
-  return static_cast<float>(slice_count(slice, which));
+// Slices have no histogram of turns. Their added time is therefore counted as turns of the slowest slice's
+// length.
+Breakdown break_down_turns(const model::PairCounts& pair, const HopChange& change, bool slower, bool fails) {
+  const float usual = change.before.mean();
+  float slowest = change.now.mean();
+  for (const model::TrafficSlice& slice : pair.slices)
+    slowest = std::max(slowest, HopTally::of_slice(slice).mean());
+  const auto tally = [&](const HopTally& part) {
+    const float count = std::max(1.0F, part.timed);
+    const float slow = slower ? count * std::max(0.0F, part.mean() - usual) / (slowest - usual) : 0;
+    return CallTally{count, fails ? part.error_replies : 0, 0, slow};
+  };
+  Breakdown step{tally(change.now), {}};
+  for (const model::TrafficSlice& slice : pair.slices) {
+    const HopTally part = HopTally::of_slice(slice);
+    if (part.is_timed() && slice.dimension <= static_cast<std::uint32_t>(TrafficDimension::CallerHost))
+      step.slices.push_back({tally(part), static_cast<TrafficDimension>(slice.dimension), slice.value});
+  }
+  return step;
 }
 
 }  // namespace
@@ -63,13 +82,14 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
   const float bytes = pair_column(pair, TrafficColumn::Received);
   if (pair_column(pair, TrafficColumn::Requests) > 0)
     http = true;
-  else if (count > pair_column(pair, TrafficColumn::Errors))
+  else if (count > pair_column(pair, TrafficColumn::Errors) || pair_column(pair, TrafficColumn::Turns) > 0)
     http = false;
   // A pool opens few connections, so its data has to show that it works.
-  const bool one_way = flows[0].second.usual().received == 0 && pair_column(pair, TrafficColumn::Sent) > 0;
+  const bool one_way = flows_[0].second.usual().received == 0 && pair_column(pair, TrafficColumn::Sent) > 0;
   const bool flowing = !http && (bytes > 0 || one_way);
+  HopTally measured = HopTally::of_step(pair);
   if (count > 0 || flowing) {
-    add_calls(pair, start, flowing, keep_slices);
+    measured.errors = add_calls(pair, start, flowing, keep_slices);
     idle_steps = 0;
   } else if (++idle_steps == (past_[0].second.calls >= kBusyCalls ? kBusyIdleSteps : kQuietIdleSteps)) {
     for (Episode& course : episodes_)
@@ -77,21 +97,21 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
     outliers_ = std::vector<Outlier>();
     outage_steps_ = 0;
   }
+  if (latency_.has_long_polls()) {
+    if (!std::exchange(omits_long_polls_, true)) history = {};
+    const HopTally prompt = latency_.without_long_polls(pair).now;
+    std::tie(measured.timed, measured.waited) = std::tie(prompt.timed, prompt.waited);
+  }
+  add_turns(pair, {history.before(start - high_mean_steps_ * model::kTrafficStep), measured}, keep_slices);
+  history.add(start, measured);
   // A caller rarely begins at the start of a step, so the second step may correct its usual rate.
-  if (std::exchange(first_step_, calls.usual == 0) && count > calls.usual) calls.usual = load.usual = 0;
-  calls.add(count, http ? kBusyCalls : kBusyCalls / 2, start);
-  load.add(count, http ? kBusyCalls : kBusyCalls / 2, start, 1.7F);
+  if (std::exchange(first_step_, calls.usual == 0) && count > calls.usual) calls.usual = 0;
+  calls.add(count, 1.7F, http ? kBusyCalls : kBusyCalls / 2, start);
+  turns.add(http ? 0 : measured.timed, 1.7F, kBusyCalls, start);
   if (flowing || count * 20 > busy_calls_ || ++quiet_steps > std::max(kQuietIdleSteps, busy_steps)) {
     const bool steady = std::exchange(quiet_steps, 0) == 0 && calls.usual >= kBusyCalls / 2;
     busy_calls_ = calls.usual;
     busy_steps = steady ? std::min(busy_steps + 1, kBusyStepsMax) : 0;
-  }
-  received.add(http ? 0 : bytes, 500, start);
-  if (const float sent = http ? count : pair_column(pair, TrafficColumn::Sent); sent > 0 && bytes > 0) {
-    const float now = bytes / sent;
-    if (size.usual == 0) size.usual = last_size_ = now;
-    size.add(now, 4 * size_noise_, start, 1.5F);
-    size_noise_ += (std::abs(now - std::exchange(last_size_, now)) - size_noise_) / 10;
   }
   track_flows(pair, start);
   bool needed = !outliers_.empty();
@@ -101,7 +121,37 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
     const bool echoes = start - course.latest <= kLastingPeriod && course.last.error_share() >= 0.1;
     needed = needed || course.confirmed() || course.streak > 0 || echoes;
   }
-  if (!needed) slices_ = std::vector<SliceTally>(), weighted_ = {};
+  if (!needed) bad_calls_ = {};
+  if (start - last_odd_turn_ > kLastingPeriod) odd_turns_ = {};
+}
+
+// Returns whether the mean time has been high for long enough to count, and then raises the symptom.
+bool PairWindow::is_mean_slow(bool high) {
+  Episode& slow = episode(Slow);
+  high_mean_steps_ =
+      static_cast<std::uint8_t>(high ? std::min<int>(high_mean_steps_ + 1, kHighMeanSteps) : 0);
+  if (high_mean_steps_ == kHighMeanSteps && !slow.raised) {
+    slow.raised = true;
+    const WallTime first = now_ - (kHighMeanSteps - 1) * model::kTrafficStep;
+    if (slow.lasting == 0) slow.since = slow.streak > 0 ? std::min(slow.since, first) : first;
+  }
+  return high && slow.raised;
+}
+
+void PairWindow::add_turns(const model::PairCounts& pair, const HopChange& change, bool keep_slices) {
+  const auto& [before, now] = change;
+  if (!http && now.timed > 0) {
+    const bool high = before.steps >= 6 && before.timed >= 20 && change.is_slower(5, kSlowTurnFloor);
+    blocking_steps_ = static_cast<std::uint8_t>(
+        high ? std::min(blocking_steps_ + (may_be_blocking_reads(change) ? 1 : 0), 2) : 0);
+    const bool slow = is_mean_slow(high && (episode(Slow).raised || blocking_steps_ < 2));
+    judge(Slow, {now.timed, 0, 0, slow ? now.timed : 0}, slow, false, 0);
+  }
+  const bool slower = change.is_slower(2, 0.005F);
+  const bool fails = change.added_error_replies() > 0;
+  if ((!slower && !fails) || !(keep_slices || odd_turns_.slices.capacity() > 0)) return;
+  odd_turns_.add_step(break_down_turns(pair, change, slower, fails));
+  last_odd_turn_ = now_;
 }
 
 void PairWindow::track_flows(const model::PairCounts& pair, WallTime start) {
@@ -112,34 +162,31 @@ void PairWindow::track_flows(const model::PairCounts& pair, WallTime start) {
   // One connection cannot be told from a consumer that waits for work, and a goodbye expects no response.
   const float count = pair_column(pair, TrafficColumn::Calls);
   const bool only_closes = count == 0 && pair_column(pair, TrafficColumn::Connections) > 0;
-  std::vector<ResponseFlow::Step> steps(flows.size());
+  std::vector<ResponseFlow::Step> steps(flows_.size());
   steps[0] = {http || only_closes ? 0 : pair_column(pair, TrafficColumn::Sent),
               http ? count : pair_column(pair, TrafficColumn::Received), 0, http};
   const bool pooled = !http && std::ranges::count_if(pair.slices, is_instance) > 1;
-  float most = 0;
   for (const model::TrafficSlice& slice : pair.slices) {
     if (!is_instance(slice)) continue;
-    most = std::max(most, static_cast<float>(slice.calls));
     steps[0].stuck += slice_extra(slice, Stuck);
     std::size_t at = 1;
-    while (at < flows.size() && flows[at].first != slice.value) ++at;
-    if (at == flows.size() && (!pooled || at == kPairFlowsMax)) continue;
-    if (at == flows.size()) flows.emplace_back(slice.value, ResponseFlow()), steps.emplace_back();
+    while (at < flows_.size() && flows_[at].first != slice.value) ++at;
+    if (at == flows_.size() && (!pooled || at == kPairFlowsMax)) continue;
+    if (at == flows_.size()) flows_.emplace_back(slice.value, ResponseFlow()), steps.emplace_back();
     steps[at] = {slice_extra(slice, Sent), slice_extra(slice, Received), slice_extra(slice, Stuck)};
   }
-  if (count >= kBusyCalls) busiest.add(most / count, 0.2F, start, 1.5F);
-  if (steps[0].stuck > stuck.rise.to && hang_steps_ < kHangSteps) ++hang_steps_;
-  stuck.add(steps[0].stuck, 2, start);
+  if (steps[0].stuck > stuck_.to && hang_steps_ < kHangSteps) ++hang_steps_;
+  stuck_.add(steps[0].stuck, 3, 2, start);
   float late = -pair_column(pair, TrafficColumn::Errors);
   for (std::size_t i = 0; i < model::kTrafficLatencyBounds.size(); ++i)
     if (model::kTrafficLatencyBounds[i] >= 5) late += pair_column(pair, TrafficColumn::Latency + i + 1);
-  if (!http || stuck.rise.latest != start || late > 0 || statuses.successes() == 0) hang_steps_ = 0;
+  if (!http || stuck_.rise.until != start || late > 0 || statuses.successes() == 0) hang_steps_ = 0;
   if (steps[0].stuck < 2) steps[0].stuck = 0;
-  for (std::size_t i = 0; i < flows.size(); ++i) flows[i].second.add(steps[i], start);
-  if (flows.size() == kPairFlowsMax && steps.back().received + steps.back().stuck == 0) flows.resize(1);
+  for (std::size_t i = 0; i < flows_.size(); ++i) flows_[i].second.add(steps[i], start);
+  if (flows_.size() == kPairFlowsMax && steps.back().received + steps.back().stuck == 0) flows_.resize(1);
 }
 
-void PairWindow::add_calls(const model::PairCounts& pair, WallTime start, bool flowing, bool keep_slices) {
+float PairWindow::add_calls(const model::PairCounts& pair, WallTime start, bool flowing, bool keep_slices) {
   const Episode& errors = episode(Errors);
   const Episode& slow = episode(Slow);
   CallTally step{.calls = pair_column(pair, TrafficColumn::Calls)};
@@ -149,17 +196,18 @@ void PairWindow::add_calls(const model::PairCounts& pair, WallTime start, bool f
   if (errors.confirmed() && start - errors.since > kChangeBecomesUsual && errors.last.error_share() < 0.5)
     statuses = {};
   const float failures = statuses.add(pair, step.calls - step.errors, step.errors, step.error_share() < 0.1);
-  const LatencyBaseline::Verdict latency = latency_.judge(pair);
+  LatencyBaseline::Verdict latency = latency_.judge(pair);
+  if (http && is_mean_slow(latency.mean_bucket > 0)) latency.count_from(latency.mean_bucket);
   step.errors += failures;
-  const float hung = hang_steps_ == kHangSteps ? std::min(1.0F, step.calls / stuck.rise.to) : 0;  // a weight
-  step.slow = std::min(step.calls, latency.slow + hung * stuck.rise.to);
+  const float hung = hang_steps_ == kHangSteps ? std::min(1.0F, step.calls / stuck_.to) : 0;  // a weight
+  step.slow = std::min(step.calls, latency.slow + hung * stuck_.to);
 
   float unsuccessful = 0;
   CallTally restarts;  // retries are how the mesh absorbs a restart, so those do not count
   for (const model::TrafficSlice& slice : pair.slices) {
     if (slice_is(slice, TrafficDimension::Status)) unsuccessful += unsuccessful_calls(slice);
     if (slice_is(slice, TrafficDimension::Instance)) step.retried += static_cast<float>(slice.retried);
-    if (slice_is(slice, TrafficDimension::Reason) && failure_reason(slice.value).in(kRestartReasons))
+    if (slice_is(slice, TrafficDimension::Reason) && failure_reason(slice.value).has(ReasonTrait::Restart))
       restarts.add({0, static_cast<float>(slice.errors), static_cast<float>(slice.retried), 0});
   }
   // Released agents report no reasons, so their failures get the benefit of the doubt.
@@ -167,7 +215,7 @@ void PairWindow::add_calls(const model::PairCounts& pair, WallTime start, bool f
   // Another kind of failure is a new incident, even if the last has not cleared.
   const bool changed = step.errors > 0 && std::exchange(restart_like_, restart_like) != restart_like;
   if (changed && step.error_share() >= 0.1 && (errors.critical || errors.streak == 0))
-    episode(Errors).since = start, slices_.clear(), weighted_ = {};
+    episode(Errors).since = start, bad_calls_ = {};
   const float retried = std::max(0.0F, step.retried - restarts.retried);
   std::shift_right(past_.begin(), past_.end(), 1);
   past_[0] = {start, {step.calls, step.errors, retried, step.slow}};
@@ -189,18 +237,24 @@ void PairWindow::add_calls(const model::PairCounts& pair, WallTime start, bool f
   const float p99 = quantile_bound(latency.counts, 0.99F);
   const bool is_slow = step.slow > 0 && step.slow >= (step.slow >= 2 ? 0.1F : 0.5F) * step.calls;
   if (step.slow > 0) slow_above_ = latency.slow > 0 ? model::kTrafficLatencyBounds.at(latency.bucket - 1) : 5;
-  judge(Slow, step, is_slow, false, p99);
+  if (http) judge(Slow, step, is_slow, false, p99);
   judge(Retried, step, retried > 0 && retried >= 0.05F * step.calls, flowing, p99);
   judge(Errors, step, step.error_share() >= 0.01, flowing, p99);
-  judge_outage(step, 1 - pair_column(pair, TrafficColumn::Received) / std::max(1.0F, received.usual), start);
-  if (!slow.confirmed() && slow.streak == 0 && step.error_share() < 0.1) latency_.learn(latency);
+  judge_outage(
+      step,
+      1 - pair_column(pair, TrafficColumn::Received) / std::max(1.0F, flows_[0].second.usual().received),
+      start);
+  if (!slow.confirmed() && slow.streak == 0 && step.error_share() < 0.1 && high_mean_steps_ == 0)
+    latency_.learn(pair, latency);
 
   const auto is_current = [start](const auto& course) { return course.latest == start; };
   const bool outlier = std::ranges::any_of(outliers_, is_current);
   if (outlier) last_outlier_ = step;
-  if (!outlier && std::ranges::none_of(episodes_, is_current)) return;
-  if (fresh && errors.lasting == 0) slices_.clear(), weighted_ = {};
-  if (keep_slices || slices_.capacity() > 0) keep_evidence(slices, step);
+  if (!outlier && std::ranges::none_of(episodes_, is_current)) return step.errors;
+  const bool keep = keep_slices || bad_calls_.slices.capacity() > 0;
+  if (fresh && errors.lasting == 0) bad_calls_ = {};
+  if (keep) bad_calls_.add_step({step, std::move(slices)});
+  return step.errors;
 }
 
 void PairWindow::judge(SymptomKind kind, const CallTally& step, bool bad, bool flowing, float p99) {
@@ -224,8 +278,12 @@ void PairWindow::judge(SymptomKind kind, const CallTally& step, bool bad, bool f
   }
   // Neither stray errors nor an outage that has ended may backdate a new incident.
   const bool begins = course.streak == 0 && !course.raised;
-  const bool sharp = step.error_share() >= 0.1 && course.last.error_share() < 0.05 && !course.critical;
-  const bool recurs = course.lasting > 0 && course.good_steps < kPastSteps / 2;
+  const double earlier = std::max(course.last.error_share(), course.previous.error_share());
+  const bool sharp = step.error_share() >= std::max(0.1, 5 * earlier) && earlier < 0.05 && !course.critical;
+  // At a low share of errors, a step without any is no pause.
+  const bool by_chance =
+      kind == Errors && course.good_steps == 1 && earlier >= 0.05 && earlier * course.good_calls < 6;
+  const bool recurs = by_chance || (course.lasting > 0 && course.good_steps < kPastSteps / 2);
   if (((begins || (course.critical && course.good_calls >= kBusyCalls)) && !recurs) ||
       (sharp && kind == Errors))
     course.since = now_;
@@ -327,21 +385,6 @@ void PairWindow::track_outliers(std::span<const SliceTally> slices, const CallTa
   if (outliers_.empty()) outliers_.shrink_to_fit();
 }
 
-void PairWindow::keep_evidence(std::span<const SliceTally> slices, const CallTally& step) {
-  // Earlier steps fade as soon as there are enough new bad calls to go by.
-  const float earlier = weighted_.errors + weighted_.retried + weighted_.slow;
-  const float wanted = std::max(6.0F, (step.errors + step.retried + step.slow) / 8);
-  const float weight = earlier > wanted ? wanted / earlier : 1;
-  const auto fade = [weight](CallTally& tally) {
-    for (float* count : {&tally.calls, &tally.errors, &tally.retried, &tally.slow}) *count *= weight;
-  };
-  fade(weighted_);
-  for (SliceTally& slice : slices_) fade(slice);
-  std::erase_if(slices_, [](const SliceTally& slice) { return slice.calls + slice.retried < 0.01F; });
-  weighted_.add(step);
-  for (const SliceTally& slice : slices) add_slice(slices_, slice);
-}
-
 Symptom PairWindow::describe(SymptomKind kind) const {
   const Episode& course = episode(kind);
   const bool errors = kind == Errors;
@@ -359,12 +402,31 @@ Symptom PairWindow::describe(SymptomKind kind) const {
               .latest = course.latest,
               .recent = course.last,
               .p99 = course.p99,
-              .usual_p99 = latency_.p99(),
               .slow_above = slow_above_,
-              .weighted = weighted_,
-              .slices = slices_};
+              .breakdown = bad_calls_};
   out.recent.add(course.previous);
   return out;
+}
+
+Symptom PairWindow::describe_turns(SymptomKind kind, StepRange range) const {
+  return {.kind = kind,
+          .confirmed = false,
+          .tcp = !http,
+          .silent = kind == Slow ? silent_part(range.until) : std::nullopt,
+          .since = range.since,
+          .latest = range.until,
+          .recent = {},
+          .breakdown = odd_turns_};
+}
+
+FailureReason PairWindow::reason() const {
+  return failure_reason(common_factor(bad_calls_, Errors, TrafficDimension::Reason).value);
+}
+
+std::optional<std::string> PairWindow::silent_part(WallTime step) const {
+  for (const auto& [instance, flow] : flows_)
+    if (flow.was_silent(step)) return instance;
+  return std::nullopt;
 }
 
 std::vector<Symptom> PairWindow::symptoms() const {
@@ -374,7 +436,7 @@ std::vector<Symptom> PairWindow::symptoms() const {
   std::vector<Symptom> found;
   if (outlier != outliers_.end() && outlier->slice.dimension == TrafficDimension::Instance &&
       !errors.confirmed() && !(outlier->slice.slow > 0 && slow.confirmed())) {
-    const bool retries = weighted_.retried > weighted_.errors;
+    const bool retries = bad_calls_.total.retried > bad_calls_.total.errors;
     Symptom& out = found.emplace_back(describe(outlier->slice.slow > 0 ? Slow : retries ? Retried : Errors));
     out.confirmed = out.instance_outage = true;
     out.ended = false;
@@ -388,14 +450,33 @@ std::vector<Symptom> PairWindow::symptoms() const {
       found.push_back(describe(Slow));
     return found;
   }
-  if (slow.confirmed() && errors.lasting == 0 && !(errors.raised && (errors.critical || !slow.raised)))
+  if (http && slow.confirmed() && errors.lasting == 0 &&
+      !(errors.raised && (errors.critical || !slow.raised)))
     return {describe(Slow)};
   if (errors.confirmed()) return {describe(Errors)};
   if (episode(Retried).raised) return {describe(Retried)};
-  // An episode that has ended still explains the callers that take longer to prove their recovery.
-  for (const SymptomKind kind : {Errors, Slow})
-    if (now_ - episode(kind).latest <= kLastingPeriod) found.push_back(describe(kind));
+  const auto frozen = std::ranges::find_if(flows_, [this](const auto& flow) {
+    return flow.second.unresponsive() && (flow.first.empty() || idle_steps == 0);
+  });
+  if (frozen == flows_.end() && !slow.confirmed()) return {};
+  Symptom out = describe_turns(
+      Slow, frozen != flows_.end() ? frozen->second.silence() : StepRange{slow.since, slow.latest});
+  out.confirmed = true;
+  out.critical = frozen == flows_.begin();
+  return {out};
+}
+
+std::vector<PairWindows::value_type*> CallGraph::calls_from(const std::string& service) const {
+  std::vector<PairWindows::value_type*> found;
+  for (auto at = pairs.lower_bound({service, {}}); at != pairs.end() && at->first.first == service; ++at)
+    if (at->first.second != service) found.push_back(&*at);
   return found;
+}
+
+const std::vector<PairWindows::value_type*>& CallGraph::calls_to(const std::string& service) const {
+  if (callers_.empty())
+    for (auto& pair : pairs) callers_[pair.first.second].push_back(&pair);
+  return callers_[service];
 }
 
 }  // namespace mesh::server

@@ -20,23 +20,28 @@ class PairWindow {
   // add such counts. After some minutes, they are accepted.
   [[nodiscard]] bool may_lack_reports(const model::PairCounts& pair, WallTime start) const;
 
-  // One confirmed symptom, an instance's outage and slowness, or up to two unconfirmed symptoms.
-  // The names are left empty.
+  // The confirmed symptoms. The names are left empty, here and in describe().
   [[nodiscard]] std::vector<Symptom> symptoms() const;
-  [[nodiscard]] std::size_t slice_count() const { return slices_.capacity() + outliers_.capacity(); }
+  // The latest episode of this kind, confirmed or not.
+  [[nodiscard]] Symptom describe(SymptomKind kind) const;
+  // The same for turns that were slower or returned more errors than usual, which need not be a symptom.
+  [[nodiscard]] Symptom describe_turns(SymptomKind kind, StepRange range) const;
+  [[nodiscard]] bool is_bad_now(SymptomKind kind) const { return episode(kind).latest == now_; }
+  [[nodiscard]] const Breakdown& breakdown() const { return bad_calls_; }
+  [[nodiscard]] FailureReason reason() const;
+  // The instance that had stopped responding at about that step; empty for all.
+  [[nodiscard]] std::optional<std::string> silent_part(WallTime step) const;
+  [[nodiscard]] std::size_t slice_count() const {
+    return bad_calls_.slices.capacity() + odd_turns_.slices.capacity() + outliers_.capacity();
+  }
 
-  // These describe changes that are not harm in themselves.
+  HopHistory history;
   Trend calls;
-  Trend load;     // the calls again, with a lower threshold
-  Trend busiest;  // the largest share of the calls that one instance receives
-  Trend stuck;
-  Trend received;  // bytes, if the pair is not HTTP
-  Trend size;      // bytes per HTTP response, or per byte sent
+  Trend turns;
   StatusBaseline statuses;
-  std::vector<std::pair<std::string, ResponseFlow>> flows{1};  // the pair's, then those of its instances
-  std::uint32_t idle_steps = 0;                                // in a row
-  std::uint32_t quiet_steps = 0;                               // likewise, with under 5% of the calls
-  std::uint32_t busy_steps = 0;                                // before those
+  std::uint32_t idle_steps = 0;   // in a row
+  std::uint32_t quiet_steps = 0;  // likewise, with under 5% of the calls
+  std::uint32_t busy_steps = 0;   // before those
   bool http = false;
 
  private:
@@ -69,35 +74,55 @@ class PairWindow {
   };
   static constexpr std::size_t kPastSteps = 12;
 
-  void add_calls(const model::PairCounts& pair, WallTime start, bool flowing, bool keep_slices);
+  // Returns the calls that failed.
+  float add_calls(const model::PairCounts& pair, WallTime start, bool flowing, bool keep_slices);
+  void add_turns(const model::PairCounts& pair, const HopChange& change, bool keep_slices);
   void track_flows(const model::PairCounts& pair, WallTime start);
+  [[nodiscard]] bool is_mean_slow(bool high);
   void judge(SymptomKind kind, const CallTally& step, bool bad, bool flowing, float p99);
   void judge_outage(const CallTally& step, float missing_bytes, WallTime start);
   [[nodiscard]] float lasting_share(SymptomKind kind, WallTime start) const;
   void track_outliers(std::span<const SliceTally> slices, const CallTally& step, WallTime start);
-  void keep_evidence(std::span<const SliceTally> slices, const CallTally& step);
   [[nodiscard]] const Episode& episode(SymptomKind kind) const { return episodes_[static_cast<int>(kind)]; }
   [[nodiscard]] Episode& episode(SymptomKind kind) { return episodes_[static_cast<int>(kind)]; }
-  [[nodiscard]] Symptom describe(SymptomKind kind) const;
 
   std::array<Episode, 3> episodes_{};
   std::array<std::pair<WallTime, CallTally>, kPastSteps> past_{};  // the steps with calls, newest first
   LatencyBaseline latency_;
   std::vector<Outlier> outliers_;
-  std::vector<SliceTally> slices_;
-  CallTally weighted_;
+  std::vector<std::pair<std::string, ResponseFlow>> flows_{1};  // the pair's, then those of its instances
+  Trend stuck_;
+  Breakdown bad_calls_;
+  Breakdown odd_turns_;
+  WallTime last_odd_turn_;
   CallTally last_outlier_;  // the latest step with bad calls of an outlier
   WallTime now_;            // the start of the latest step
   float outage_steps_ = 0;  // the estimated length of the current run of errors
   float busy_calls_ = 0;
   double slow_above_ = 0;
-  float last_size_ = 0;
-  float size_noise_ = 0;         // the usual difference between two steps
-  std::uint8_t hang_steps_ = 0;  // in which more requests waited, and none returned late as long polls do
+  std::uint8_t high_mean_steps_ = 0;  // in a row
+  std::uint8_t hang_steps_ = 0;      // in which more requests waited, and none returned late as long polls do
+  std::uint8_t blocking_steps_ = 0;  // those that looked like blocking reads
+  bool omits_long_polls_ = false;
   bool restart_like_ = false;
   bool first_step_ = false;  // no calls preceded the latest step
 };
 
-using PairWindows = std::map<std::pair<std::string, std::string>, PairWindow>;  // by source and destination
+using PairKey = std::pair<std::string, std::string>;  // source and destination
+using PairWindows = std::map<PairKey, PairWindow>;
+
+// It refers to the pairs, and is valid until one is added or removed.
+class CallGraph {
+ public:
+  explicit CallGraph(PairWindows& all) : pairs(all) {}
+
+  [[nodiscard]] std::vector<PairWindows::value_type*> calls_from(const std::string& service) const;
+  [[nodiscard]] const std::vector<PairWindows::value_type*>& calls_to(const std::string& service) const;
+
+  PairWindows& pairs;
+
+ private:
+  mutable std::map<std::string, std::vector<PairWindows::value_type*>> callers_;  // filled on first use
+};
 
 }  // namespace mesh::server

@@ -1,7 +1,6 @@
 #include "server/problems/problem_finder.h"
 
 #include "base/hash.h"
-#include "base/text/scan.h"
 #include "model/names.h"
 #include "model/policy/authorize.h"
 #include "model/problems/reverted_servers.h"
@@ -16,96 +15,65 @@ constexpr std::size_t kFinderSlicesMax = 50'000;
 constexpr std::size_t kFinderProblemsMax = 500;
 constexpr std::uint32_t kForgetPairSteps = 360;
 constexpr Duration kVolatileFindingLasts = seconds(20);
-constexpr Duration kClueHold = minutes(1);
+constexpr Duration kPhaseGapMax = minutes(5);  // between the starts of a problem and of its later symptom
 constexpr Duration kRestartEcho = seconds(30);
 
 using ProblemsByKey = std::map<std::string, model::Problem>;
 
-// The symptoms at one deepest hop, and those that they explain.
-struct SymptomGroup {
-  Symptom merged;
-  std::vector<std::string> sources;
-  std::vector<model::AffectedCaller> callers;  // nearest first
+// A place, and the symptoms that it explains.
+struct SymptomGroup : LocatedSymptom {
+  std::multimap<std::size_t, model::AffectedCaller> callers;  // by distance
   std::vector<std::string> services;
   bool critical = false;
 };
 
+// What a problem keeps for as long as it is listed.
+struct ListedProblem {
+  WallTime since;
+  std::optional<model::ProblemEvent> change;
+  bool has_traffic = false;
+};
+
 void file_problem(ProblemsByKey& problems, const model::Problem& problem) {
-  const auto host = problems.find("node " + problem.node);
-  const bool faulty_host = problem.rule == "check" && host != problems.end() && host->second.rule == "host" &&
-                           std::chrono::abs(problem.since - host->second.since) <= minutes(1);
-  const auto [at, added] = problems.try_emplace(faulty_host ? host->first : problem.id, problem);
+  const auto [at, added] = problems.try_emplace(problem.id, problem);
   if (!added) merge_problem(at->second, problem);
 }
 
-void add_affected_caller(SymptomGroup& group, const Symptom& symptom) {
+void add_affected_caller(SymptomGroup& group, const Symptom& symptom, const Trace& trace) {
   group.critical = group.critical || symptom.critical;
-  group.callers.push_back({symptom.source, symptom.destination, rounded_figure(symptom.recent.error_share()),
-                           rounded_figure(symptom.p99)});
-  group.services.push_back(symptom.destination);
+  group.callers.insert({trace.size(),
+                        {symptom.source, symptom.destination, rounded_figure(symptom.recent.error_share()),
+                         rounded_figure(symptom.p99)}});
+  for (const Hop& hop : trace) group.services.push_back(hop.pair.second);
   if (symptom.kind != SymptomKind::Retried && !model::is_node_source(symptom.source))
     group.services.push_back(symptom.source);
-}
-
-// Findings that repeat the checks and the traffic, or that describe the past, are not problems.
-bool is_reportable(const HostFinding& found, const ProblemsByKey& problems, WallTime now) {
-  const model::Finding& finding = found.finding;
-  if (finding.level == model::FindingLevel::Ok || is_among(finding.check, "health traffic")) return false;
-  if (finding.check == "crashes") return finding.level == model::FindingLevel::Error;
-  if (!is_among(finding.check, "services protocol gateways peers servers")) return true;
-  if (now - found.since < kVolatileFindingLasts) return false;
-  return finding.check == "services" || std::ranges::none_of(problems, [&](const auto& entry) {
-           const model::Problem& problem = entry.second;
-           if (is_among(finding.check, "peers servers"))
-             return is_among(problem.rule, "agent-down zone unreachable-host caller-host");
-           return !problem.service.empty() && finding.where.find(problem.service) != std::string::npos;
-         });
+  if (trace.size() > group.trace.size()) group.trace = trace;
 }
 
 // Empty if the finding concerns the whole host. A host can only implicate the services that it runs.
 std::string service_of_finding(const HostFinding& found, const model::Catalog& catalog) {
-  const std::string& where = found.finding.where;
-  const std::string node_id(catalog.node_id_of(found.node));
-  const auto service_of = [&](std::string_view id) {
-    const model::ServiceInstance* instance = catalog.instance(node_id, id);
-    return instance != nullptr ? instance->name : "";
-  };
-  const auto named_service = [&](std::string_view name) {
-    for (const model::ServiceInstance* instance : catalog.instances_on(node_id))
-      if (model::same_name(instance->name, name)) return instance->name;
-    return std::string();
-  };
-  if (found.finding.check == "services") return service_of(where);
-  if (found.finding.check == "firewall") return named_service(where);
-  // For example, "tcp 0.0.0.0:443 (ingress of edge)". A direct port has an instance's ID instead of a name.
-  const std::size_t of = where.rfind(" of ");
-  if (!is_among(found.finding.check, "ports ingress") || of == std::string::npos || !where.ends_with(')'))
-    return "";
-  const std::string owner = where.substr(of + 4, where.size() - of - 5);
-  if (std::string_view(where).substr(0, of).ends_with("(direct_port")) return service_of(owner);
-  return named_service(owner);
+  const model::FindingSubject& subject = found.finding.subject;
+  if (found.finding.check == "service-tls") return "";
+  for (const model::ServiceInstance* instance : catalog.instances_on(catalog.node_id_of(found.node)))
+    if (model::same_name(instance->name, subject.service) || model::same_name(instance->id, subject.instance))
+      return instance->name;
+  return "";
 }
 
 void file_findings(ProblemsByKey& problems, const ProblemInput& input) {
-  ProblemsByKey found_problems;
   for (const model::FindingLevel level : {model::FindingLevel::Error, model::FindingLevel::Warning}) {
     for (const HostFinding& found : input.findings) {
-      if (found.finding.level != level || !is_reportable(found, problems, input.now)) continue;
+      const model::Raises raises = found.finding.check->raises;
+      if (found.finding.level != level || raises == model::Raises::Never) continue;
+      if (raises == model::Raises::IfLasting && input.now - found.since < kVolatileFindingLasts) continue;
       model::Problem problem = finding_problem(found);
       if (const std::string service = service_of_finding(found, input.catalog); !service.empty()) {
         problem.id = "service " + service;
         problem.services = {problem.service = service};
         problem.title = fmt::format("{} has a fault on {}", service, found.node);
       }
-      file_problem(found_problems, problem);
+      file_problem(problems, problem);
     }
-  }
-  for (auto& [key, problem] : found_problems) {
-    std::vector<std::string> hosts;
-    for (const std::string& node : problem.named_agents) add_name(hosts, node);
-    if (hosts.size() > 1)
-      problem.title = problem.title.substr(0, problem.title.size() - problem.node.size()) + name_list(hosts);
-    file_problem(problems, problem);
   }
 }
 
@@ -114,9 +82,7 @@ void file_stalled_problem(ProblemsByKey& problems, model::Problem stalled, const
   for (const model::InstanceView& view : catalog.instances_of(stalled.service)) {
     for (const std::string& id : {"node " + view.node->name, "zone " + std::string(zone_of(*view.node))}) {
       const auto known = problems.find(id);
-      if (known != problems.end() &&
-          is_among(known->second.rule, "agent-down unreachable-host address-change zone"))
-        stalled.id = id;
+      if (known != problems.end() && known->second.rule->unreachable) stalled.id = id;
     }
   }
   file_problem(problems, stalled);
@@ -127,6 +93,10 @@ std::vector<model::Problem> rank_problems(ProblemsByKey& by_key) {
   problems.reserve(by_key.size());
   for (auto& [key, problem] : by_key) {
     trim_problem(problem);
+    const std::vector<std::string>& hosts = problem.named_agents;
+    if (hosts.size() > 1 && !problem.node.empty() && problem.title.ends_with(" " + problem.node))
+      problem.title.replace(problem.title.size() - problem.node.size(), problem.node.size(),
+                            name_list(hosts));
     problem.id = fmt::format("{:016x}", xxh3_64(key));
     problems.push_back(std::move(problem));
   }
@@ -135,15 +105,6 @@ std::vector<model::Problem> rank_problems(ProblemsByKey& by_key) {
   });
   if (problems.size() > kFinderProblemsMax) problems.resize(kFinderProblemsMax);
   return problems;
-}
-
-model::Problem about_calls(model::Problem problem, const std::string& service, WallTime since) {
-  problem.id = "service " + service;
-  problem.kind = "errors";
-  problem.services = {problem.service = service};
-  problem.since = since;
-  problem.has_traffic = true;
-  return problem;
 }
 
 // For a gateway whose steady calls have stopped. Empty if `source` is not a gateway with a healthy instance.
@@ -155,38 +116,40 @@ std::optional<model::Problem> idle_gateway_problem(const model::Catalog& catalog
     return view.status != model::CheckStatus::Critical && (configured || !view.instance->ingress.empty());
   };
   if (std::ranges::none_of(catalog.instances_of(source), serves)) return std::nullopt;
-  const model::Problem problem = basic_problem(
-      "", "no-traffic", fmt::format("Gateway {} has stopped forwarding calls", source),
+  model::Problem problem = basic_problem(
+      "service " + source, "no-traffic", fmt::format("Gateway {} has stopped forwarding calls", source),
       fmt::format("{} is healthy, but its steady calls have stopped: clients probably cannot reach it.",
                   source),
       "Check the firewall, load balancer, public DNS name and certificate in front of the gateway.");
-  return about_calls(problem, source, since);
+  problem.kind = "errors";
+  problem.services = {problem.service = source};
+  problem.since = since;
+  problem.has_traffic = true;
+  return problem;
+}
+
+// Slow turns are background work if their caller serves requests, and those are as fast as before.
+bool is_background(const Symptom& symptom, const CallGraph& graph) {
+  if (!symptom.tcp || symptom.kind != SymptomKind::Slow || symptom.silent) return false;
+  bool serves = false;
+  for (const PairWindows::value_type* caller : graph.calls_to(symptom.source)) {
+    const HopChange change = caller->second.history.compare({symptom.since, symptom.latest});
+    if (change.is_slower(1.5F, 0.02F) || change.now.error_share() >= 0.05F) return false;
+    serves = serves || change.now.timed > 0;
+  }
+  return serves;
 }
 
 }  // namespace
 
-model::Problem with_events(model::Problem problem, std::span<const model::ProblemEvent> events) {
-  for (auto event = events.rbegin(); event != events.rend(); ++event) {
-    if (event->node != problem.node || !precedes_problem(*event, problem.since)) continue;
-    const bool own = event->name == event->node || lists(*event, problem.service);
-    if (!own || !is_among(event->kind, "service restart node")) continue;
-    problem.events.push_back(*event);
-    if (problem.rule != "check" || event->action != "changed" || event->time > problem.since) continue;
-    if (problem.cause.size() < 200) problem.cause += " This began after a change: " + event->summary;
-    problem.actions.push_back(advice_action("Revert that change if it was a mistake."));
-  }
-  return problem;
-}
-
 model::Problem finding_problem(const HostFinding& found) {
   const auto& [node, finding, since] = found;
-  const bool specific = is_among(finding.check, "services protocol gateways peering service-tls");
-  model::Problem problem =
-      basic_problem("finding " + finding.check.text() + (specific ? " " + finding.where : ""), "finding",
-                    fmt::format("Doctor's {} check fails on {}", finding.check, node),
-                    fmt::format("On {}, doctor's {} check reports: {}{}{}", node, finding.check,
-                                finding.where, finding.where.empty() ? "" : ": ", finding.what),
-                    finding.fix.empty() ? "" : fmt::format("On {}: {}", node, finding.fix));
+  model::Problem problem = basic_problem(
+      "finding " + finding.check.text() + (finding.check->per_subject ? " " + finding.where : ""), "finding",
+      fmt::format("Doctor's {} check fails on {}", finding.check, node),
+      fmt::format("On {}, doctor's {} check reports: {}{}{}", node, finding.check, finding.where,
+                  finding.where.empty() ? "" : ": ", finding.what),
+      finding.fix.empty() ? "" : fmt::format("On {}: {}", node, finding.fix));
   problem.kind = "host";
   if (finding.level == model::FindingLevel::Error) problem.severity = model::ProblemSeverity::Critical;
   problem.since = since;
@@ -197,25 +160,6 @@ model::Problem finding_problem(const HostFinding& found) {
     problem.rule = "reverted-servers";
     problem.title = fmt::format("{}, as reported by {}", model::kRevertedTitle, node);
   }
-  return problem;
-}
-
-model::Problem unresponsive_problem(const std::string& source, const std::string& destination, WallTime since,
-                                    const std::string& instance) {
-  const auto [host, id] = split_instance(instance);
-  const std::string subject =
-      id.empty() ? destination : fmt::format("Instance {} of {} on {}", id, destination, host);
-  model::Problem problem = basic_problem(
-      "", "stalled", subject + " does not respond",
-      fmt::format("{} has stopped responding on its open connections: {} sends data to it and receives none.",
-                  subject, source),
-      "Check whether it is frozen, overloaded or waiting for a lock, and whether the network drops its "
-      "packets.");
-  problem = about_calls(std::move(problem), destination, since);
-  if (id.empty()) problem.severity = model::ProblemSeverity::Critical;
-  if (!model::is_node_source(source)) add_name(problem.services, source);
-  problem.callers = {{source, destination}};
-  problem.named_nodes = {host};
   return problem;
 }
 
@@ -235,69 +179,124 @@ struct ProblemFinder::State {
     if (!root.instance_outage || model::is_peer_key(root.destination)) return false;
     for (const model::ProblemEvent& event : input.events)  // a new route may avoid the instance
       if (event.name == root.destination && event.time > root.latest && calm) return true;
-    const auto [node, id] = split_instance(common_factor(root, model::TrafficDimension::Instance).value);
+    const model::FindingSubject bad = model::instance_subject(
+        common_factor(root.breakdown, root.kind, model::TrafficDimension::Instance).value);
     // A failing check is reported on its own schedule.
-    return !id.empty() && (checks.outage_of(root.destination, node) != nullptr ||
-                           input.catalog.instance(input.catalog.node_id_of(node), id) == nullptr);
+    return !bad.instance.empty() &&
+           (checks.outage_of(root.destination, bad.node) != nullptr ||
+            input.catalog.instance(input.catalog.node_id_of(bad.node), bad.instance) == nullptr);
+  }
+
+  // What is wrong at the last hop of a trace, where there need not be a confirmed symptom.
+  [[nodiscard]] Symptom symptom_at(const Hop& hop, const Symptom& effect) const {
+    const PairWindow& window = pairs.at(hop.pair);
+    const SymptomKind kind = hop.cue == Cue::Time ? SymptomKind::Slow : SymptomKind::Errors;
+    if (const auto found = symptoms.find({hop.pair, kind});
+        found != symptoms.end() && hop.cue != Cue::ErrorReplies)
+      return found->second;
+    Symptom symptom = hop.cue == Cue::Failures ? window.describe(kind)
+                                               : window.describe_turns(kind, {effect.since, effect.latest});
+    std::tie(symptom.source, symptom.destination) = hop.pair;
+    return symptom;
+  }
+
+  void trace_symptoms(const ProblemInput& input, CallGraph& graph) {
+    Walk walk(input, graph, traces);
+    Traces previous = std::exchange(traces, {});
+    for (const auto& [key, symptom] : symptoms) {
+      if (is_background(symptom, graph)) continue;
+      // Without new bad calls, there is nothing to compare.
+      const auto known = previous.find(key);
+      const bool stays =
+          known != previous.end() && symptom.latest < last_step && pairs.contains(known->second.back().pair);
+      traces[key] = stays ? std::move(known->second) : walk.follow(symptom);
+    }
   }
 
   // Most bad calls first.
   [[nodiscard]] std::vector<SymptomGroup> group_symptoms(const ProblemInput& input) const {
-    std::multimap<std::size_t, std::size_t> by_hops;
-    for (std::size_t i = 0; i < symptoms.size(); ++i) {
-      const Symptom& symptom = symptoms[i];
-      // Nothing may hide lasting harm.
-      if (symptom.lasting > 0 || (symptom.confirmed && !is_settled(symptoms[traced[i].root], symptom, input)))
-        by_hops.emplace(traced[i].hops, i);
-    }
     std::map<std::string, SymptomGroup> groups;
-    std::map<std::size_t, SymptomGroup*> group_of_root;
-    for (const auto& [hops, i] : by_hops) {
-      SymptomGroup*& group = group_of_root[traced[i].root];
+    std::map<std::pair<PairKey, Cue>, std::pair<Symptom, SymptomGroup*>> roots;
+    for (const auto& [key, trace] : traces) {
+      const Symptom& symptom = symptoms.at(key);
+      const Hop& hop = trace.back();
+      const auto [entry, added] = roots.try_emplace({hop.pair, hop.cue});
+      auto& [root, group] = entry->second;
+      if (added) root = trace.size() == 1 ? symptom : symptom_at(hop, symptom);
+      // Nothing may hide lasting harm, or end a problem while its harm goes on.
+      const bool goes_on = symptom.latest == last_step && is_listed(root.destination);
+      if (symptom.lasting == 0 && !goes_on && is_settled(root, symptom, input)) continue;
       if (group == nullptr) {
-        const Symptom& root = symptoms[traced[i].root];
         const FailureReason reason = main_reason(root);
-        const bool per_caller = is_denial_reason(reason) || reason.code == ReasonCode::UpstreamLimit;
-        group = &groups[fmt::format("{} {} {} {}", root.destination, static_cast<int>(root.kind), reason.text,
-                                    per_caller ? root.source : "")];
-        merge_symptom(group->merged, root);
+        const bool per_caller = reason.has(ReasonTrait::Denial) || reason.code == ReasonCode::UpstreamLimit;
+        group = &groups[fmt::format("{} {} {} {} {}", root.destination, static_cast<int>(root.kind),
+                                    static_cast<int>(hop.cue), reason.text, per_caller ? root.source : "")];
+        merge_symptom(group->symptom, root);
         group->sources.push_back(root.source.empty() ? "an unknown caller" : root.source);
-        add_affected_caller(*group, root);
+        add_affected_caller(*group, root, {hop});
       }
-      if (hops > 0) add_affected_caller(*group, symptoms[i]);
+      add_affected_caller(*group, symptom, trace);
     }
     std::vector<SymptomGroup> sorted;
     sorted.reserve(groups.size());
     for (auto& [key, group] : groups) sorted.push_back(std::move(group));
     std::ranges::stable_sort(sorted, std::greater{}, [](const SymptomGroup& group) {
-      return std::pair(group.merged.critical, bad_calls(group.merged.kind, group.merged.recent));
+      const Symptom& symptom = group.symptom;
+      return std::tuple(symptom.critical, group.critical, bad_calls(symptom.kind, symptom.recent));
     });
     return sorted;
   }
 
-  // Collects the symptoms of a pair, and what shows only as an absence of calls.
-  void inspect(const std::string& source, const std::string& destination, const PairWindow& window) {
-    bool failing = false;
-    for (Symptom& symptom : window.symptoms()) {
-      failing = failing || symptom.confirmed;
-      symptom.source = source;
-      symptom.destination = destination;
-      links.note_blocked(symptom);
-      symptoms.push_back(std::move(symptom));
+  [[nodiscard]] bool is_listed(const std::string& service) const {
+    const auto found = listed.find("service " + service);
+    return found != listed.end() && found->second.has_traffic;
+  }
+
+  [[nodiscard]] model::Problem diagnose(SymptomGroup& group, const CauseContext& context) const {
+    // Calls that still fail well after an outage has ended may have a later cause.
+    Symptom& symptom = group.symptom;
+    const CheckProblem* ended = checks.recovery_after(symptom.destination, symptom.since);
+    if (ended != nullptr && ended->outage && ended->recovered <= symptom.latest - model::kTrafficStep)
+      symptom.since = ended->recovered.value_or(symptom.since) + model::kTrafficStep;
+    group.start = symptom.since;
+    if (const auto known = listed.find("service " + symptom.destination); known != listed.end()) {
+      if (symptom.since - known->second.since <= kPhaseGapMax)
+        group.start = std::min(group.start, model::traffic_step_start(known->second.since));
+      group.change = known->second.change;
     }
-    const auto frozen = std::ranges::find_if(window.flows, [&](const auto& flow) {
-      return flow.second.unresponsive() && (flow.first.empty() || window.idle_steps == 0);
-    });
-    if (frozen != window.flows.end() && !failing && unresponsive.size() < kFinderProblemsMax)
-      unresponsive.push_back(
-          unresponsive_problem(source, destination, frozen->second.silence().since, frozen->first));
+    model::Problem problem = diagnose_symptom(group, context);
+    if (group.critical) problem.severity = model::ProblemSeverity::Critical;
+    for (const auto& [distance, caller] : group.callers) problem.callers.push_back(caller);
+    problem.services.insert(problem.services.end(), group.services.begin(), group.services.end());
+    for (const auto& [pair, cue, change, waits] : group.trace)
+      problem.path.push_back({pair.first, pair.second, change.before.figures(), change.now.figures()});
+    return problem;
+  }
+
+  // Collects the symptoms of a pair, and what shows only as an absence of calls.
+  void inspect(const PairKey& pair, const PairWindow& window) {
+    const auto& [source, destination] = pair;
+    std::vector<Symptom> found = window.symptoms();
+    // The harm of a listed problem may change its form, and then needs no new confirmation.
+    const auto trace = traces.lower_bound({pair, SymptomKind::Errors});
+    const bool watched =
+        trace != traces.end() && trace->first.first == pair && is_listed(trace->second.back().pair.second);
+    for (const SymptomKind kind : {SymptomKind::Errors, SymptomKind::Slow})
+      if (watched && window.is_bad_now(kind) && std::ranges::count(found, last_step, &Symptom::latest) == 0)
+        found.push_back(window.describe(kind));
+    for (Symptom& symptom : found) {
+      std::tie(symptom.source, symptom.destination) = pair;
+      symptoms.try_emplace({pair, symptom.kind}, std::move(symptom));
+    }
+    if (window.is_bad_now(SymptomKind::Errors) || !found.empty()) links.note_blocked(window.breakdown());
     auto& [any, steady] = quiet.try_emplace(source, UINT32_MAX, UINT32_MAX).first->second;
     if (window.busy_steps > 0 || window.calls.usual > 1) any = std::min(any, window.quiet_steps);
     if (window.busy_steps >= 5) steady = std::min(steady, window.quiet_steps);
   }
 
   PairWindows pairs;
-  std::map<std::string, Clue> named;
+  Traces traces;
+  std::map<std::string, ListedProblem> listed;  // by key
   WallTime first_step;
   WallTime last_step;
   std::size_t slice_count = 0;
@@ -306,9 +305,7 @@ struct ProblemFinder::State {
   CheckWatch checks;
   // The others are as of the last step.
   HostLinks links;
-  std::vector<Symptom> symptoms;
-  std::vector<TracedSymptom> traced;
-  std::vector<model::Problem> unresponsive;
+  std::map<Traces::key_type, Symptom> symptoms;
   std::map<std::string, std::pair<std::uint32_t, std::uint32_t>> quiet;  // steps: all, steady
 };
 
@@ -330,7 +327,6 @@ void ProblemFinder::add_step(model::TrafficStepPtr step) {
     state.step_truncated = state.step_truncated || !fits;
   }
   state.symptoms.clear();
-  state.unresponsive.clear();
   state.quiet.clear();
   std::map<std::string_view, float> rerouted;  // by source: the successes of a pair that has just stopped
   for (const auto& [names, window] : state.pairs)
@@ -339,56 +335,44 @@ void ProblemFinder::add_step(model::TrafficStepPtr step) {
   for (auto& [names, window] : state.pairs) {
     if (window.statuses.successes() == 0 && window.calls.rise.since + seconds(30) >= step->start &&
         rerouted.contains(names.first))
-      window.statuses.inherit(std::min(window.calls.rise.to, rerouted[names.first]));
+      window.statuses.inherit(std::min(window.calls.to, rerouted[names.first]));
     const auto found = reported.find(&window);
     const model::PairCounts& counts = found == reported.end() ? none : *found->second;
     state.slice_count -= window.slice_count();
     if (step->missing_reports == 0 || !window.may_lack_reports(counts, step->start))
       window.add(counts, step->start, state.slice_count < kFinderSlicesMax);
     state.slice_count += window.slice_count();
-    state.inspect(names.first, names.second, window);
+    state.inspect(names, window);
   }
   std::erase_if(state.pairs, [](const auto& entry) {
     const PairWindow& window = entry.second;
-    return window.idle_steps >= kForgetPairSteps && window.busy_steps == 0 &&
-           !window.flows[0].second.unresponsive();
+    return window.idle_steps >= kForgetPairSteps && window.busy_steps == 0 && window.symptoms().empty();
   });
-  state.traced = trace_symptoms(state.symptoms);
 }
 
 std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
   State& state = *state_;
   state.checks.update(input.catalog, input.now, input.events, input.members);
+  CallGraph graph(state.pairs);
+  state.trace_symptoms(input, graph);
   std::vector<SymptomGroup> groups = state.group_symptoms(input);
-  state.list_truncated = std::max(groups.size(), state.unresponsive.size() + 1) > kFinderProblemsMax;
-  if (groups.size() > kFinderProblemsMax) groups.resize(kFinderProblemsMax);
-  CauseContext context{input, state.checks, state.links, state.pairs, state.first_step, state.named};
-  std::erase_if(state.named, [&](const auto& entry) { return input.now - entry.second.seen > kClueHold; });
-  for (auto at = state.pairs.begin(); !groups.empty() && at != state.pairs.end(); ++at)
-    context.callers.emplace(at->first.second, &*at);
-  for (const SymptomGroup& group : groups) context.roots.push_back(&group.merged);
+  state.list_truncated = groups.size() > kFinderProblemsMax;
+  if (state.list_truncated) groups.resize(kFinderProblemsMax);
+  const CauseContext context{input, state.checks, state.links, graph, state.first_step};
   ProblemsByKey problems;
   std::vector<model::Problem> stalled;
+  std::map<std::string, model::ProblemEvent> changes;  // by key
   for (SymptomGroup& group : groups) {
-    // Calls that still fail well after an outage has ended have a new cause, which it must not backdate.
-    Symptom& symptom = group.merged;
-    const CheckProblem* ended = state.checks.recovery_after(symptom.destination, symptom.since);
-    if (ended != nullptr && ended->outage && ended->recovered <= symptom.latest - model::kTrafficStep)
-      symptom.since = ended->recovered.value_or(symptom.since) + model::kTrafficStep;
-    context.sources = group.sources;
-    model::Problem problem = diagnose_symptom(symptom, context);
-    if (group.critical) problem.severity = model::ProblemSeverity::Critical;
-    problem.callers = group.callers;
-    problem.services.insert(problem.services.end(), group.services.begin(), group.services.end());
+    model::Problem problem = state.diagnose(group, context);
+    if (group.change) changes.try_emplace(problem.id, *group.change);
     if (problem.rule == "stalled")
       stalled.push_back(std::move(problem));
     else
       file_problem(problems, problem);
   }
   for (const CheckProblem& failing : state.checks.problems())
-    if (failing.reported) file_problem(problems, with_events(failing.problem, input.events));
+    if (failing.reported) file_problem(problems, diagnose_check(failing, input));
   for (const model::Problem& loss : context.packet_loss) file_problem(problems, loss);
-  stalled.insert(stalled.end(), state.unresponsive.begin(), state.unresponsive.end());
   for (model::Problem& problem : stalled) file_stalled_problem(problems, std::move(problem), input.catalog);
   file_findings(problems, input);
   for (const auto& [source, idle] : state.quiet) {
@@ -397,6 +381,13 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
     if (const auto gap = idle_gateway_problem(input.catalog, source, since)) file_problem(problems, *gap);
   }
   state.list_truncated = state.list_truncated || problems.size() > kFinderProblemsMax;
+  std::erase_if(state.listed, [&problems](const auto& entry) { return !problems.contains(entry.first); });
+  for (auto& [key, problem] : problems) {
+    ListedProblem& listed = state.listed.try_emplace(key, ListedProblem{problem.since, {}}).first->second;
+    problem.since = listed.since;
+    listed.has_traffic = problem.has_traffic;
+    if (const auto named = changes.find(key); named != changes.end()) listed.change = named->second;
+  }
   return rank_problems(problems);
 }
 

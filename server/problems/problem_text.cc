@@ -42,6 +42,13 @@ void keep_first_distinct(std::vector<Item>& items, std::size_t count_max, Key ke
 
 }  // namespace
 
+std::string rough_seconds(double value) {
+  const bool millis = value < 0.9995;
+  const double shown = millis ? value * 1000 : value;
+  return fmt::format("{:g} {}", shown < 10 ? std::round(shown * 10) / 10 : std::round(shown),
+                     millis ? "ms" : "s");
+}
+
 double rounded_figure(double value) { return std::round(value * 1e5) / 1e5; }
 
 void add_name(std::vector<std::string>& names, std::string_view value) {
@@ -118,6 +125,9 @@ void merge_details(model::Problem& into, const model::Problem& other) {
   append_items(into.callers, other.callers);
   append_items(into.actions, other.actions);
   if (into.common.empty()) into.common = other.common;
+  if (other.path.size() > into.path.size() && (into.path.empty() || other.service == into.service))
+    into.path = other.path;
+  if (into.resource.empty()) into.resource = other.resource;
   merge_names(into, other);
 }
 

@@ -33,6 +33,8 @@ void add_name(std::vector<model::EventKind>& kinds, model::EventKind kind);
 // A warning, with one action unless `advice` is empty.
 [[nodiscard]] model::Problem basic_problem(std::string id, model::ProblemRule rule, std::string title,
                                            std::string cause, std::string advice = {});
+// Such as "4.2 ms" or "1.3 s".
+[[nodiscard]] std::string rough_seconds(double value);
 // Removes the digits that the finder's single-precision counts cannot support.
 [[nodiscard]] double rounded_figure(double value);
 

@@ -4,27 +4,21 @@
 #include <algorithm>
 
 #include "model/reason_code.h"
+#include "model/telemetry/finding_subject.h"
 #include "model/telemetry/traffic_slice.h"
 
 namespace mesh::server {
 
 using model::ReasonCode;
-using ReasonSet = std::array<std::optional<ReasonCode>, 11>;
+using model::ReasonTrait;
 
 struct FailureReason {
   std::string text{};
   std::optional<ReasonCode> code{};  // absent if `text` is empty, or is a code of a newer release
 
   [[nodiscard]] bool empty() const { return text.empty(); }
-  [[nodiscard]] bool in(const ReasonSet& set) const { return code && std::ranges::count(set, code) > 0; }
+  [[nodiscard]] bool has(ReasonTrait traits) const { return code && model::has_trait(*code, traits); }
 };
-
-inline constexpr ReasonSet kTrustReasons{ReasonCode::HandshakeFailed, ReasonCode::PeerUntrusted,
-                                         ReasonCode::PeerNoLongerTrusted, ReasonCode::NoIdentity};
-inline constexpr ReasonSet kNetworkReasons{ReasonCode::HostUnreachable, ReasonCode::HostTimeout,
-                                           ReasonCode::HostLost};
-inline constexpr ReasonSet kTimeoutReasons{ReasonCode::AnswerTimeout, ReasonCode::IdleTimeout,
-                                           ReasonCode::ResetBySource};
 
 struct CallTally {
   float calls = 0;
@@ -44,6 +38,16 @@ struct SliceTally : CallTally {
   std::string value;
 };
 
+// Recent bad steps, broken down by dimension.
+struct Breakdown {
+  CallTally total;
+  std::vector<SliceTally> slices;
+
+  // Earlier steps fade as soon as there are enough new bad calls to go by.
+  void add_step(const Breakdown& step);
+  void add(const Breakdown& more);
+};
+
 enum class SymptomKind : std::uint8_t { Errors, Slow, Retried };
 
 struct Symptom {
@@ -54,19 +58,18 @@ struct Symptom {
   bool ended = false;            // unconfirmed, and the latest calls were good
   bool instance_outage = false;  // one instance is bad, while retries or ejection shield the callers
   bool critical = false;
-  bool restart_like = false;  // a restart produces such failures too
-  bool tcp = false;           // a call is a connection, which may carry any number of requests
-  bool hangs = false;         // ever more requests wait, and count as slow calls
-  bool recovering = false;    // good calls have followed the last bad step
+  bool restart_like = false;            // a restart produces such failures too
+  bool tcp = false;                     // a failed call is a connection, and a slow call is a turn
+  bool hangs = false;                   // ever more requests wait, and count as slow calls
+  std::optional<std::string> silent{};  // the instance that has stopped responding; empty for all
+  bool recovering = false;              // good calls have followed the last bad step
   float lasting = 0;  // the share of bad calls in two minutes, if it is so high that nothing may hide it
   WallTime since;
   WallTime latest;   // start of the last step that showed it
   CallTally recent;  // the last two steps that showed it
   double p99 = 0;
-  double usual_p99 = 0;   // 0 without a baseline
   double slow_above = 0;  // seconds
-  CallTally weighted;     // the total of which `slices` are parts
-  std::vector<SliceTally> slices;
+  Breakdown breakdown;
 };
 
 // A value that most of a symptom's bad calls have.
@@ -79,24 +82,14 @@ struct Factor {
 
 // The errors, slow calls or retried attempts of a tally.
 [[nodiscard]] double bad_calls(SymptomKind kind, const CallTally& tally);
-[[nodiscard]] Factor common_factor(const Symptom& symptom, model::TrafficDimension dimension);
+[[nodiscard]] Factor common_factor(const Breakdown& calls, SymptomKind kind,
+                                   model::TrafficDimension dimension);
 // The share of the bad calls that went to the host or, with `either_end`, came from it.
 [[nodiscard]] double share_on_host(const Symptom& symptom, std::string_view host, bool either_end);
 // `text` is a value of the reason dimension.
 [[nodiscard]] FailureReason failure_reason(std::string text);
 // The reason code of most failures. Empty if the application itself returned them, or if calls are only slow.
 [[nodiscard]] FailureReason main_reason(const Symptom& symptom);
-void add_slice(std::vector<SliceTally>& slices, const SliceTally& slice);
 void merge_symptom(Symptom& into, const Symptom& other);  // `into` may be empty
-
-// The host and the ID in a value of the instance dimension. The host may be "peer/PEER/node/NAME".
-[[nodiscard]] std::pair<std::string, std::string> split_instance(std::string_view value);
-
-struct TracedSymptom {
-  std::size_t root = 0;  // index of the symptom that explains it, or its own
-  std::size_t hops = 0;  // from that symptom
-};
-// Follows each symptom down the call graph to the deepest failing hop.
-[[nodiscard]] std::vector<TracedSymptom> trace_symptoms(std::span<const Symptom> symptoms);
 
 }  // namespace mesh::server

@@ -319,6 +319,7 @@ TEST_CASE("detector: a gateway whose steady calls stop is a problem until they r
   EXPECT_EQ(mesh.problems[0].rule, "no-traffic");
   mesh.findings.push_back(
       {"a", {model::FindingLevel::Error, "firewall", "edge", "port 443 is blocked"}, mesh.now});
+  mesh.findings[0].finding.subject.service = "edge";
   REQUIRE_EQ(mesh.step_of({}).size(), 1U);
   EXPECT(names(mesh.problems[0], "port 443 is blocked"));
   mesh.findings.clear();

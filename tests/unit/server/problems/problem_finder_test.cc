@@ -61,9 +61,9 @@ TEST_CASE("problems: the common factor names the culprit") {
     EXPECT(names(problem, "path /Post at instance mail-b on b"));
   }
   SUBCASE("an instance in a peer") {
-    EXPECT(split_instance("peer/east/node/e/rates/1") ==
-           std::pair<std::string, std::string>("peer/east/node/e", "rates/1"));
-    EXPECT_EQ(split_instance("peer/rates").first, "peer");
+    EXPECT(model::instance_subject("peer/east/node/e/rates/1") ==
+           model::FindingSubject{"", "rates/1", "peer/east/node/e"});
+    EXPECT_EQ(model::instance_subject("peer/rates").node, "peer");
   }
   SUBCASE("destination host, for all its services") {
     const model::Problem problem = mesh.incident([](Call& call) {
@@ -569,13 +569,10 @@ TEST_CASE("problems: an unknown cause names an instance only if no other one is 
   };
   SUBCASE("the busiest of several slow instances") {
     EXPECT_EQ(slow_mail(3).cause,
-              "mail responds slowly. The cause is unknown: no single instance, path, dependency or change "
-              "accounts for it.");
+              "mail responds in 681 ms instead of 4 ms. A lack of resources at mail cannot be ruled out.");
   }
   SUBCASE("the only instance that gets calls") {
-    EXPECT_EQ(slow_mail(0).cause,
-              "mail responds slowly at instance mail-b on b. The cause is unknown: no path, dependency or "
-              "change accounts for it.");
+    EXPECT(names(slow_mail(0), "mail responds in 681 ms instead of 4 ms at instance mail-b on b."));
   }
 }
 
@@ -607,6 +604,7 @@ TEST_CASE("problems: a probe explains the calls that fail at its instance, but a
       {"a",
        {model::FindingLevel::Warning, "traffic", "b/mail-b", "mail-b on b: it expects TLS", "set tls.name"},
        mesh.now});
+  model::decode_subject(mesh.findings[0].finding);
   EXPECT(mesh.step().empty());
   SUBCASE("a wrong protocol") {
     const model::Problem problem = mesh.incident(fail_with("mail", "PROTOCOL_ERROR"));
@@ -632,6 +630,7 @@ TEST_CASE("problems: a probe explains the calls that fail at its instance, but a
   }
   SUBCASE("an instance of a service that the token cannot read") {
     mesh.findings[0].finding.where = "b/db-b";
+    mesh.findings[0].finding.subject.instance = "db-b";
     mesh.adjust = [](model::TrafficStep& step) {
       for (model::TrafficSlice& slice : step.pairs[3].slices)
         if (slice.value == "b/mail-b") slice.value = "b/db-b";
@@ -641,8 +640,15 @@ TEST_CASE("problems: a probe explains the calls that fail at its instance, but a
   }
 }
 
+model::Problem stalled_problem() {
+  Mesh mesh;
+  mesh.pooled({.opened = 1}, 12);
+  REQUIRE_EQ(mesh.pooled({.received = 0}, 3), 1U);
+  return mesh.problems[0];
+}
+
 TEST_CASE("problems: a merged problem needs the permissions of all its parts") {
-  model::Problem merged = unresponsive_problem("api", "db", WallTime());
+  model::Problem merged = stalled_problem();
   model::Problem part = merged;
   model::Rights rights = reader_without(model::AclResource::Node, "secret");
   REQUIRE_EQ(visible_problems({merged}, rights).at(0).rule, "stalled");
@@ -673,7 +679,7 @@ TEST_CASE("problems: a host that has just failed does not reveal its other servi
 
 TEST_CASE("problems: a failing check does not hide an unresponsive service from the summary") {
   model::Problem merged{.kind = "check", .service = "db", .services = {"db"}};
-  merge_problem(merged, unresponsive_problem("api", "db", WallTime()));
+  merge_problem(merged, stalled_problem());
   model::ProblemList list{.problems = {merged}};
   SUBCASE("complete") {}
   SUBCASE("reduced") {
@@ -779,20 +785,20 @@ TEST_CASE("problems: a failing check beyond the limit is reported as missing unt
 
 TEST_CASE("problems: a finding about a port implicates only a service that runs on its host") {
   Mesh mesh;
-  const auto implicated = [&mesh](const std::string& host, std::string_view key) {
+  const auto implicated = [&mesh](const std::string& host, const model::FindingSubject& subject) {
     mesh.findings.clear();
     mesh.find(host, "ports");
-    mesh.findings[0].finding.where = fmt::format("tcp 0.0.0.0:443 ({})", key);
+    mesh.findings[0].finding.subject = subject;
     REQUIRE_EQ(mesh.wait(seconds(1)).size(), 1U);
     EXPECT_EQ(mesh.problems[0].services.empty(), mesh.problems[0].service.empty());
     return mesh.problems[0].service;
   };
-  EXPECT_EQ(implicated("a", "ingress of edge"), "edge");
-  EXPECT_EQ(implicated("a", "upstream of web"), "web");
-  EXPECT_EQ(implicated("a", "direct_port of db-a"), "db");
-  EXPECT_EQ(implicated("a", "direct_port of db-b"), "");
-  EXPECT_EQ(implicated("a", "ingress of billing"), "");
-  EXPECT_EQ(implicated("d", "ingress of edge"), "");
+  EXPECT_EQ(implicated("a", {.service = "edge"}), "edge");
+  EXPECT_EQ(implicated("a", {.service = "web"}), "web");
+  EXPECT_EQ(implicated("a", {.instance = "db-a"}), "db");
+  EXPECT_EQ(implicated("a", {.instance = "db-b"}), "");
+  EXPECT_EQ(implicated("a", {.service = "billing"}), "");
+  EXPECT_EQ(implicated("d", {.service = "edge"}), "");
 }
 
 }  // namespace mesh::server::problem_finder_test

@@ -30,6 +30,10 @@ struct Call {
   int grpc_status = 0;
   bool responded = false;  // despite a reason
   bool tcp = false;
+  bool turn = false;  // on a pooled TCP connection
+  bool timed = true;  // released agents report no times
+  std::optional<bool> error_reply;
+  double round_trip = 0;
   int number = 0;
   int status = 200;
   double took = 0.004;
@@ -54,7 +58,7 @@ using Fault = std::function<void(Call&)>;
 // A pair makes 30 calls per step, and a call fails or waits if the call that it depends on does.
 class Mesh {
  public:
-  Mesh() {
+  explicit Mesh(int steps = 3) {
     for (const std::string host : {"a", "b", "c"}) {
       model::Node node;
       node.id = model::NodeId(host);
@@ -69,7 +73,7 @@ class Mesh {
         put(model::kTableInstances, model::key_on_node(host, instance.id), encode(instance));
       }
     }
-    for (int i = 0; i < 3; ++i) REQUIRE(step().empty());
+    for (int i = 0; i < steps; ++i) REQUIRE(step().empty());
   }
 
   // The fault applies to the calls numbered from `first` up to `last`.
@@ -107,7 +111,7 @@ class Mesh {
 
   const std::vector<model::Problem>& wait(Duration time) {
     now += time;
-    problems = finder.evaluate({catalog, findings, events, now, members});
+    problems = finder.evaluate({catalog, findings, events, now, members, resources});
     return problems;
   }
 
@@ -231,6 +235,27 @@ class Mesh {
         {host, {model::FindingLevel::Error, check, "here", "it is broken", "Repair it."}, now});
   }
 
+  // From now on, every resource of the hosts and their instances is measured.
+  void measure_resources() {
+    for (const std::string host : {"a", "b", "c"}) {
+      model::HostResources measured{now, {{"", UINT32_MAX, {}}}};
+      for (const model::ServiceInstance* instance : catalog.instances_on(host))
+        measured.reports.push_back({instance->id, UINT32_MAX, {}});
+      resources.set(host, measured);
+    }
+  }
+
+  // Without a service, the host runs short. REQUIRES measure_resources().
+  void run_short(const std::string& host, const std::string& service, model::Resource resource,
+                 double level) {
+    model::HostResources measured = *resources.find(host);
+    measured.received = now;
+    const std::string id = service.empty() ? "" : fmt::format("{}-{}", service, host);
+    std::ranges::find(measured.reports, id, &model::ResourceReport::instance)
+        ->shifts.push_back({static_cast<std::uint32_t>(resource), 0.1, level, {}, {}, "/var"});
+    resources.set(host, measured);
+  }
+
   static model::TrafficSlice& slice(model::PairCounts& pair, TrafficDimension dimension,
                                     const std::string& value) {
     for (model::TrafficSlice& known : pair.slices) {
@@ -249,6 +274,7 @@ class Mesh {
   std::optional<Pool> pool;
   model::Catalog catalog;
   model::RowTable<model::Member> members;
+  model::ResourcesByNode resources;
   std::vector<HostFinding> findings;
   std::vector<model::ProblemEvent> events;
   std::vector<model::Problem> problems;
@@ -272,6 +298,37 @@ class Mesh {
     REQUIRE(catalog.change({table, std::move(key), std::move(value)}, ++index_).ok());
   }
 
+  static void measure(model::PairCounts& pair, const Call& done) {
+    using enum model::SliceCount;
+    const auto times = static_cast<std::uint64_t>(done.times);
+    const auto micros = [&](double time) { return static_cast<std::uint64_t>(1e6 * time * done.times); };
+    if (done.turn && done.timed) pair.counts[model::TrafficColumn::Turns] += times;
+    if (done.turn) pair.counts[model::TrafficColumn::Sent] += 100 * times;
+    if (done.turn) pair.counts[model::TrafficColumn::Received] += 300 * times;
+    if (!done.timed || done.tcp) return;
+    const std::uint64_t replies = done.error_reply ? times : 0;
+    const std::uint64_t error_replies = done.error_reply == true ? times : 0;
+    pair.counts[model::TrafficColumn::Timed] += times;
+    pair.counts[model::TrafficColumn::Micros] += micros(done.took);
+    pair.counts[model::TrafficColumn::Replies] += replies;
+    pair.counts[model::TrafficColumn::ErrorReplies] += error_replies;
+    const auto add = [&](TrafficDimension dimension, const std::string& value) {
+      if (value.empty()) return;
+      model::TrafficSlice& part = slice(pair, dimension, value);
+      add_slice_count(part, Timed, times);
+      add_slice_count(part, Micros, micros(done.took));
+      add_slice_count(part, Replies, replies);
+      add_slice_count(part, ErrorReplies, error_replies);
+      add_slice_count(part, RoundTrips, done.round_trip > 0 ? times : 0);
+      add_slice_count(part, RoundTripMicros, micros(done.round_trip));
+    };
+    if (!done.host.empty())
+      add(TrafficDimension::Instance, fmt::format("{0}/{1}-{0}", done.host, done.destination));
+    add(TrafficDimension::Host, done.host);
+    add(TrafficDimension::CallerHost, done.caller_host);
+    add(TrafficDimension::Path, done.path);
+  }
+
   static void count(model::PairCounts& pair, const Call& done) {
     const auto& bounds = model::kTrafficLatencyBounds;
     const auto bucket =
@@ -280,6 +337,8 @@ class Mesh {
     pair.destination = done.destination;
     pair.counts.resize(model::TrafficColumn::End);
     const auto times = static_cast<std::uint64_t>(done.times);
+    measure(pair, done);
+    if (done.turn) return;
     pair.counts[model::TrafficColumn::Calls] += times;
     if (!done.tcp) pair.counts[model::TrafficColumn::Requests] += times;
     if (!done.tcp) pair.counts[model::TrafficColumn::Latency + bucket] += times;

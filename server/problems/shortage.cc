@@ -1,0 +1,167 @@
+#include "server/problems/shortage.h"
+
+#include "server/problems/problem_text.h"
+#include "server/problems/symptom.h"
+
+namespace mesh::server {
+namespace {
+
+using model::Resource;
+
+constexpr std::size_t kShortagePlacesMax = 64;  // instances of one service
+
+// In `cause`, {0} is the place, {1} and {2} are the percentages now and before, and {3} is the mount point.
+struct ResourceRule {
+  Resource resource;
+  bool delays;
+  bool contended;  // the processes of a host compete for it
+  std::string_view noun;
+  std::string_view cause;
+  std::string_view advice;
+};
+// The most specific comes first, because a limit also raises the pressure.
+constexpr ResourceRule kResourceRules[] = {
+    {Resource::OutOfMemory, false, false, "memory", "{0} was killed for lack of memory.",
+     "Raise its memory limit, or look for a leak."},
+    {Resource::Frozen, false, false, "", "{0} is frozen: its cgroup is suspended.", "Thaw or unpause it."},
+    {Resource::Tasks, false, false, "tasks", "{0} has reached its limit of processes and threads.",
+     "Raise TasksMax or pids.max, or look for leaked threads."},
+    {Resource::DiskSpace, false, false, "disk space", "{0} lacks disk space: {3} is {1:.0f}% full.",
+     "Free space or inodes on that file system."},
+    {Resource::CpuQuota, true, false, "CPU",
+     "{0} waits for CPU: its quota throttles it in {1:.0f}% of the periods instead of {2:.0f}%.",
+     "Raise its CPU quota, add instances or reduce its work."},
+    {Resource::Memory, true, true, "memory", "{0} waits for memory {1:.0f}% of the time instead of {2:.0f}%.",
+     "Check its memory limit, and which processes use the memory."},
+    {Resource::Io, true, true, "disk time",
+     "{0} waits for disk I/O {1:.0f}% of the time instead of {2:.0f}%.",
+     "Check the disk, its I/O limits and which processes use it."},
+    {Resource::Cpu, true, true, "CPU", "{0} waits for CPU {1:.0f}% of the time instead of {2:.0f}%.",
+     "Check which processes use the CPU, or add capacity."},
+    {Resource::Conntrack, false, true, "connection tracking entries",
+     "{0} has filled {1:.0f}% of its connection tracking table.", "Raise net.netfilter.nf_conntrack_max."},
+};
+
+const ResourceRule& rule_of(Resource resource) {
+  return *std::ranges::find(kResourceRules, resource, &ResourceRule::resource);
+}
+
+// The reports on one instance and its host.
+class PlaceReports {
+ public:
+  PlaceReports(const ProblemInput& input, std::string host, std::string id)
+      : node(std::move(host)), instance(std::move(id)), resources_(input.resources.find(node)) {}
+
+  // An empty `id` selects the host.
+  [[nodiscard]] bool measures(const std::string& id, Resource resource) const {
+    const model::ResourceReport* found = report(id);
+    return found != nullptr && (found->measured & model::resource_bit(resource)) != 0;
+  }
+
+  // A shift that began at most `lead` before the range, and has lasted about as long.
+  [[nodiscard]] const model::ResourceShift* shift(const std::string& id, Resource resource, StepRange range,
+                                                  Duration lead = hours(24)) const {
+    const model::ResourceReport* found = report(id);
+    if (found == nullptr) return nullptr;
+    const Duration echo = resource == Resource::OutOfMemory ? minutes(2) : 2 * model::kTrafficStep;
+    for (const model::ResourceShift& shift : found->shifts) {
+      const bool lasts =
+          shift.ended == Duration{} || resources_->received - shift.ended + echo >= range.until;
+      const bool fits = resources_->received - shift.age >= range.since - lead;
+      if (shift.resource == static_cast<std::uint32_t>(resource) && lasts && fits) return &shift;
+    }
+    return nullptr;
+  }
+
+  std::string node;
+  std::string instance;
+
+ private:
+  [[nodiscard]] const model::ResourceReport* report(const std::string& id) const {
+    if (resources_ == nullptr) return nullptr;
+    const auto found = std::ranges::find(resources_->reports, id, &model::ResourceReport::instance);
+    return found == resources_->reports.end() ? nullptr : &*found;
+  }
+
+  const model::HostResources* resources_;
+};
+
+std::vector<PlaceReports> places_of(const ProblemInput& input, const ShortageQuery& query) {
+  const model::FindingSubject one = model::instance_subject(query.instance);
+  if (!one.node.empty()) return {{input, one.node, one.instance}};
+  std::vector<PlaceReports> places;
+  for (const model::InstanceView& view :
+       input.catalog.unjoined_instances_of(query.service, kShortagePlacesMax))
+    if (const model::Node* host = input.catalog.node(view.instance->node_id.text()))
+      places.emplace_back(input, host->name, view.instance->id);
+  return places;
+}
+
+std::optional<Shortage> shortage_at(const PlaceReports& place, const ResourceRule& rule,
+                                    const ShortageQuery& query) {
+  const Resource resource = rule.resource;
+  const model::ResourceShift* own =
+      place.shift(place.instance, resource, query.range, rule.contended ? minutes(5) : hours(24));
+  const model::ResourceShift* host = place.shift("", resource, query.range, minutes(5));
+  // A host's shortage does no harm to an instance that is measured and has enough.
+  const model::ResourceShift* felt = place.measures(place.instance, resource) || own != nullptr ? own : host;
+  if (felt == nullptr) return std::nullopt;
+  // It must explain half of the wait. A queue forms behind a process that waits most of the time.
+  if (rule.delays && (query.wait == 0 || felt->now - felt->before < std::min(query.wait, 0.7F) / 2))
+    return std::nullopt;
+  const bool limited =
+      resource != Resource::Cpu && place.shift(place.instance, Resource::MemoryLimit, query.range) != nullptr;
+  if (rule.contended && host != nullptr && !limited)
+    return Shortage{resource, *host, place.node, place.instance, true};
+  return Shortage{resource, *felt, place.node, place.instance};
+}
+
+}  // namespace
+
+bool Shortage::delays() const { return rule_of(resource).delays; }
+
+std::optional<Shortage> find_shortage(const ProblemInput& input, const ShortageQuery& query) {
+  const std::vector<PlaceReports> places = places_of(input, query);
+  for (const ResourceRule& rule : kResourceRules)
+    for (const PlaceReports& place : places)
+      if (std::optional<Shortage> found = shortage_at(place, rule, query)) return found;
+  return std::nullopt;
+}
+
+void name_shortage(model::Problem& problem, const Shortage& shortage, bool caused) {
+  const auto& [resource, shift, node, instance, host_wide] = shortage;
+  const ResourceRule& rule = rule_of(resource);
+  const std::string place =
+      host_wide ? "Host " + node : fmt::format("Instance {} of {} on {}", instance, problem.service, node);
+  const std::string cause =
+      fmt::format(fmt::runtime(rule.cause), place, 100 * shift.now, 100 * shift.before, shift.where);
+  problem.cause = cause + " " + problem.cause;
+  problem.actions.insert(problem.actions.begin(), advice_action(fmt::format("{}: {}", place, rule.advice)));
+  problem.resource = enum_text(resource);
+  problem.named_agents.push_back(node);
+  problem.named_nodes.push_back(node);
+  if (problem.rule.in({"unknown", "instance", "path", "host", "stalled"})) problem.rule = "resource";
+  if (!host_wide || caused) return;
+  // As with findings, the hosts that lack the same resource are one problem.
+  problem.id = "hosts " + problem.resource;
+  problem.rule = "host";
+  problem.node = node;
+  problem.title = fmt::format("Lack of {} on host {}", rule.noun, node);
+}
+
+std::string calm_resources(const ProblemInput& input, const ShortageQuery& query) {
+  const std::vector<PlaceReports> places = places_of(input, query);
+  std::vector<std::string> calm;
+  for (const Resource resource : {Resource::Cpu, Resource::Memory, Resource::Io}) {
+    const auto has_enough = [&](const PlaceReports& place) {
+      return place.measures(place.instance, resource) &&
+             place.shift(place.instance, resource, query.range) == nullptr;
+    };
+    if (!places.empty() && places.size() < kShortagePlacesMax && std::ranges::all_of(places, has_enough))
+      calm.emplace_back(rule_of(resource).noun);
+  }
+  if (calm.empty()) return fmt::format("A lack of resources at {} cannot be ruled out.", query.service);
+  return fmt::format("{} has enough {}.", query.service, name_list(calm));
+}
+
+}  // namespace mesh::server
