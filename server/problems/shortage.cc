@@ -86,7 +86,7 @@ class PlaceReports {
   const model::HostResources* resources_;
 };
 
-std::vector<PlaceReports> places_of(const ProblemInput& input, const ShortageQuery& query) {
+std::vector<PlaceReports> reported_places(const ProblemInput& input, const ShortageQuery& query) {
   const model::FindingSubject one = model::instance_subject(query.instance);
   if (!one.node.empty()) return {{input, one.node, one.instance}};
   std::vector<PlaceReports> places;
@@ -121,7 +121,7 @@ std::optional<Shortage> shortage_at(const PlaceReports& place, const ResourceRul
 bool Shortage::delays() const { return rule_of(resource).delays; }
 
 std::optional<Shortage> find_shortage(const ProblemInput& input, const ShortageQuery& query) {
-  const std::vector<PlaceReports> places = places_of(input, query);
+  const std::vector<PlaceReports> places = reported_places(input, query);
   for (const ResourceRule& rule : kResourceRules)
     for (const PlaceReports& place : places)
       if (std::optional<Shortage> found = shortage_at(place, rule, query)) return found;
@@ -150,7 +150,7 @@ void name_shortage(model::Problem& problem, const Shortage& shortage, bool cause
 }
 
 std::string calm_resources(const ProblemInput& input, const ShortageQuery& query) {
-  const std::vector<PlaceReports> places = places_of(input, query);
+  const std::vector<PlaceReports> places = reported_places(input, query);
   std::vector<std::string> calm;
   for (const Resource resource : {Resource::Cpu, Resource::Memory, Resource::Io}) {
     const auto has_enough = [&](const PlaceReports& place) {
