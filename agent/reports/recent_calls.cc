@@ -33,8 +33,10 @@ bool is_lossy_host(const model::TrafficSlice& slice) {
          retransmits * kSegmentsPerRetransmitMax >= slice_count(slice, SliceCount::Segments);
 }
 
-// Only calls from this host have such a slice.
-bool is_caller_host(const model::TrafficSlice& slice) { return is_of(slice, TrafficDimension::CallerHost); }
+// Only calls from this host have such a slice. One without calls has the times of open connections.
+bool is_caller_host(const model::TrafficSlice& slice) {
+  return is_of(slice, TrafficDimension::CallerHost) && slice.calls != 0;
+}
 
 void add_harmed_hosts(const model::PairCounts& pair, std::set<std::string>& hosts) {
   const bool link_failed = std::ranges::any_of(pair.slices, is_link_failure);

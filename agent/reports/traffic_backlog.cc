@@ -20,7 +20,12 @@ void add_columns(ListOf<std::uint64_t>& sum, const ListOf<std::uint64_t>& part) 
 
 std::uint64_t slice_harm(const TrafficSlice& slice) {
   return slice.errors + slice.retried + slice_count(slice, model::SliceCount::ClientErrors) +
-         slice_count(slice, model::SliceCount::Stuck);
+         slice_count(slice, model::SliceCount::Stuck) + slice_count(slice, model::SliceCount::ErrorReplies);
+}
+
+// A pooled connection has turns but no calls.
+std::uint64_t slice_load(const TrafficSlice& slice) {
+  return std::max(slice.calls, slice_count(slice, model::SliceCount::Timed));
 }
 
 // Keeps half of the limit for the values with the most errors, and the rest for the busiest ones.
@@ -30,10 +35,11 @@ void append_limited(std::vector<TrafficSlice> values, TrafficSlice other, ListOf
   const std::size_t limit = locates ? kReportedInstancesMax : kReportedValuesMax;
   if (values.size() > limit) {
     std::ranges::sort(values, [](const TrafficSlice& a, const TrafficSlice& b) {
-      return std::pair(slice_harm(a), a.calls) > std::pair(slice_harm(b), b.calls);
+      return std::pair(slice_harm(a), slice_load(a)) > std::pair(slice_harm(b), slice_load(b));
     });
-    std::ranges::sort(std::span(values).subspan(limit / 2),
-                      [](const TrafficSlice& a, const TrafficSlice& b) { return a.calls > b.calls; });
+    std::ranges::sort(std::span(values).subspan(limit / 2), [](const TrafficSlice& a, const TrafficSlice& b) {
+      return slice_load(a) > slice_load(b);
+    });
     for (const TrafficSlice& rest : std::span(values).subspan(limit)) add_slice(other, rest);
     values.resize(limit);
   }
@@ -82,7 +88,7 @@ model::TrafficReport merge_traffic(std::vector<PairCounts> parts) {
   // Another site chooses its callers' names, so they come last.
   const auto rank = [](const PairCounts& pair) {
     return std::tuple(!model::is_peer_key(pair.source), pair.counts[model::TrafficColumn::Errors],
-                      pair.counts[model::TrafficColumn::Calls]);
+                      pair.counts[model::TrafficColumn::Calls] + pair.counts[model::TrafficColumn::Turns]);
   };
   std::ranges::sort(pairs, [&rank](const PairCounts& a, const PairCounts& b) { return rank(a) > rank(b); });
   model::TrafficReport report;

@@ -19,6 +19,7 @@ constexpr std::size_t kTrafficNameBytesMax = 1024;
 constexpr std::size_t kLatencyBuckets = model::kTrafficLatencyBounds.size() + 1;
 // A slice's extras follow its latencies in one list, where releases up to 0.3.0 skip them.
 constexpr std::size_t kSliceListMax = kLatencyBuckets + static_cast<std::size_t>(model::SliceCount::End);
+static_assert(kSliceListMax <= 64 && model::TrafficColumn::End <= 64, "each count has a bit in a mask");
 
 // Borrows the names that it writes.
 class StepWriter {
@@ -86,8 +87,9 @@ void write_slices(StepWriter& out, const std::vector<const model::PairCounts*>& 
   std::vector<std::size_t> order(pairs.size());
   std::iota(order.begin(), order.end(), std::size_t{0});
   std::ranges::stable_sort(order, std::greater(), [&pairs](std::size_t i) {
-    return std::pair(pairs[i]->counts[model::TrafficColumn::Errors],
-                     pairs[i]->counts[model::TrafficColumn::Calls]);
+    return std::pair(
+        pairs[i]->counts[model::TrafficColumn::Errors],
+        pairs[i]->counts[model::TrafficColumn::Calls] + pairs[i]->counts[model::TrafficColumn::Turns]);
   });
   for (const std::size_t i : order) {
     if (pairs[i]->slices.empty()) continue;

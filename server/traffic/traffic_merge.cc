@@ -55,11 +55,12 @@ std::size_t merge_slice(std::vector<model::TrafficSlice>& slices, const model::T
     target = &slices.emplace_back();
     target->dimension = slice.dimension;
     target->value = fits ? std::string_view(slice.value) : model::kOtherSlices;
-    added = kSliceOverheadBytes + target->value.size() + slice.extras.size() * sizeof(std::uint64_t);
+    added = kSliceOverheadBytes + target->value.size();
   }
   if (target == nullptr) return 0;
+  const std::size_t extras = target->extras.size();
   model::add_slice(*target, slice);
-  return added;
+  return added + (target->extras.size() - extras) * sizeof(std::uint64_t);
 }
 
 }  // namespace

@@ -280,7 +280,6 @@ TalliedInstance Connection::tallied_instance() const {
   return instance;
 }
 
-// Also where nothing is tallied, because the meter then drops a turn that has lasted too long.
 void Connection::tally_turns() {
   if (!turns_) return;
   const TalliedTimes times = turns_->take(worker_.loop().turn_began());
@@ -418,7 +417,7 @@ std::optional<HandedConnection> Connection::hand_over() {
     std::tie(handed.source, handed.destination) = std::move(*sockets);
     if (!handed.source || !handed.destination) return std::nullopt;  // too many are open for a copy
     tally_turns();
-    if (turns_) handed.state.turns = turns_->save(worker_.loop().turn_began());
+    if (turns_) handed.state.turns = turns_->hand_over(worker_.loop().turn_began());
     if (tried_) handed.state.called = called_instance(tallied_instance());
     table_.rounds().leave(*this);
   }

@@ -50,7 +50,9 @@ void Relay::start(const RelayStart& start) {
   if (!start.for_source.empty()) write(source_, start.for_source);
   if (turns_ != nullptr) {
     const MonoTime now = source_.stream->loop().turn_began();
-    if (!start.from_source.empty()) turns_->on_client(start.from_source, start.from_source_at == MonoTime{} ? now : start.from_source_at);
+    const MonoTime sent_at = start.from_source_at == MonoTime{} ? now : start.from_source_at;
+    if (!start.from_source.empty()) turns_->on_client(start.from_source, sent_at);
+    if (start.source_ended) turns_->on_client_end(sent_at);  // the dial's time does not show that it gave up
     if (!start.for_source.empty()) turns_->on_server(start.for_source, now);
   }
   source_reset_ = start.source_reset;
@@ -169,7 +171,10 @@ void Relay::Leg::on_failed(const Error&) { relay->leg_failed(*this); }
 // ---- both ----
 
 void Relay::note_leaving(const Leg& leg) {
-  if (&leg == &source_ && turns_ != nullptr) turns_->on_client_end(leg.stream->loop().turn_began());
+  if (turns_ != nullptr) {
+    const MonoTime now = leg.stream->loop().turn_began();
+    &leg == &source_ ? turns_->on_client_end(now) : turns_->on_close(now);
+  }
   if (&leg == &source_ && destination_.bytes == 0 && left_unanswered_at_ == kNever)
     left_unanswered_at_ = leg.stream->loop().now();
 }

@@ -11,33 +11,26 @@ Duration turn_time_max(TurnRule rule) { return rule >= TurnRule::Replies ? kKnow
 }  // namespace
 
 void TurnClock::on_client(MonoTime now, std::size_t bytes, TurnRule rule) {
-  if (state_ == State::Idle) {
+  if (state_ == State::Idle || (state_ == State::Untimed && rule < TurnRule::Replies)) {
     state_ = State::Open;
     opened_ = since_ = now;
     taken_ = before_pause_ = {};
-    uploaded_ = 0;
     return;
   }
-  if (state_ == State::Untimed && rule >= TurnRule::Replies) return;
-  if (rule == TurnRule::Pipelines && uploaded_ + bytes < kTurnUploadBytes) {
-    uploaded_ += static_cast<std::uint32_t>(bytes);
-    return;
-  }
-  if (state_ == State::Untimed) {  // the earlier message has expired
-    state_ = State::Open;
-    opened_ = now;
-  } else if (rule == TurnRule::Unknown && now - since_ >= kTurnPauseMin) {
+  if (state_ != State::Open || (rule == TurnRule::Pipelines && bytes < kTurnUploadBytes)) return;
+  if (rule == TurnRule::Unknown && now - since_ >= kTurnPauseMin) {
     // One pause may be a timeout that is followed by a goodbye.
     if (before_pause_ != Duration{}) habits_.one_way_until = now + kOneWayRemembered;
     before_pause_ = now - since_;
   }
   since_ = now;
-  uploaded_ = 0;
 }
 
-std::optional<Duration> TurnClock::on_server(MonoTime now) {
+std::optional<Duration> TurnClock::on_server(MonoTime now, TurnRule rule) {
+  if (state_ == State::Closed) return std::nullopt;
   const State before = std::exchange(state_, State::Idle);
-  if (before != State::Open && before != State::HalfClosed) return std::nullopt;
+  if ((before != State::Open && before != State::HalfClosed) || now - since_ > turn_time_max(rule))
+    return std::nullopt;
   habits_.responds = true;
   if (before_pause_ != Duration{}) habits_.one_way_until = now + kOneWayRemembered;
   return end_turn(now - since_);
@@ -50,14 +43,14 @@ std::optional<Duration> TurnClock::on_client_end(MonoTime now, TurnRule rule) {
     state_ = State::HalfClosed;
     return std::nullopt;
   }
-  state_ = State::Untimed;
+  state_ = State::Closed;
   if (!is_response_due(now, rule) || took > turn_time_max(rule)) return std::nullopt;
   return end_turn(took);
 }
 
 std::optional<Duration> TurnClock::on_close(MonoTime now, TurnRule rule) {
   const std::optional<Duration> took = on_client_end(now, rule);
-  state_ = State::Untimed;
+  state_ = State::Closed;
   return took;
 }
 
@@ -75,7 +68,6 @@ bool TurnClock::is_response_due(MonoTime now, TurnRule rule) const {
 TurnTimes TurnClock::take(MonoTime now, TurnRule rule) {
   if ((state_ == State::Open || state_ == State::HalfClosed) && now - opened_ > turn_time_max(rule)) {
     state_ = State::Untimed;
-    before_pause_ = {};
     if (rule == TurnRule::Unknown) habits_.one_way_until = now + kOneWayRemembered;
   }
   if (const std::optional<Duration> age = waited(now, rule); age && *age > taken_)

@@ -14,10 +14,10 @@ namespace mesh::proxy {
 
 // A shorter silence is no waiting: the client is in the middle of a message, or closes after its last one.
 inline constexpr Duration kTurnPauseMin = milliseconds(50);
-inline constexpr Duration kTurnTimeMax = minutes(5);       // a longer turn is no longer timed
-inline constexpr Duration kKnownTurnTimeMax = hours(1);    // likewise, in a recognized protocol
-inline constexpr Duration kOneWayRemembered = hours(1);    // after a message that needed no response
-inline constexpr std::size_t kTurnUploadBytes = 64 << 10;  // so much of a pipeline restarts the turn
+inline constexpr Duration kTurnTimeMax = minutes(5);     // a longer turn is no longer timed
+inline constexpr Duration kKnownTurnTimeMax = hours(1);  // likewise, in a recognized protocol
+inline constexpr Duration kOneWayRemembered = hours(1);  // after a message that needed no response
+inline constexpr std::size_t kTurnUploadBytes = 8192;    // such a read restarts the turn of a pipeline
 
 // What the connections of one pair have shown.
 struct TurnHabits {
@@ -48,7 +48,7 @@ class TurnClock {
     if (state_ == State::Idle) state_ = State::Untimed;
   }
   // These return the length of the turn that ended, if it counts.
-  [[nodiscard]] std::optional<Duration> on_server(MonoTime now);
+  [[nodiscard]] std::optional<Duration> on_server(MonoTime now, TurnRule rule);
   [[nodiscard]] std::optional<Duration> on_client_end(MonoTime now, TurnRule rule);
   [[nodiscard]] std::optional<Duration> on_close(MonoTime now, TurnRule rule);
 
@@ -58,6 +58,7 @@ class TurnClock {
 
   // For a hot restart, after take(): the age of an open turn that counts.
   [[nodiscard]] std::optional<Duration> waited(MonoTime now, TurnRule rule) const;
+  void hand_over() { state_ = State::Closed; }
   void resume(MonoTime now, Duration waited);
 
  private:
@@ -66,17 +67,17 @@ class TurnClock {
     Open,
     HalfClosed,  // open, and the client closed its side right away: it may not want a response
     Untimed,     // until the server's next byte
+    Closed,
   };
   [[nodiscard]] bool is_response_due(MonoTime now, TurnRule rule) const;
   [[nodiscard]] Duration end_turn(Duration took);
 
   TurnHabits& habits_;
   TurnTimes times_;
-  MonoTime opened_{};           // by the client's first bytes
-  MonoTime since_{};            // the time counts from here
-  Duration taken_{};            // of this turn, by take()
-  Duration before_pause_{};     // what the client had waited when it last spoke again in this turn
-  std::uint32_t uploaded_ = 0;  // since `since_`
+  MonoTime opened_{};        // by the client's first bytes
+  MonoTime since_{};         // the time counts from here
+  Duration taken_{};         // of this turn, by take()
+  Duration before_pause_{};  // what the client had waited when it last spoke again in this turn
   State state_ = State::Idle;
 };
 

@@ -43,7 +43,7 @@ void TurnMeter::on_client(ByteView data, MonoTime now) {
 }
 
 void TurnMeter::on_server(ByteView data, MonoTime now) {
-  observe(clock_.on_server(now));
+  observe(clock_.on_server(now, rule()));
   const ReplyCounts counts = reader_.on_server(data);
   if (counts.replies == 0) return;
   handles_->count(counts);
@@ -57,11 +57,12 @@ TalliedTimes TurnMeter::take(MonoTime now) {
   return {times.turns, times.time, counts.replies, counts.errors};
 }
 
-TurnState TurnMeter::save(MonoTime now) const {
+TurnState TurnMeter::hand_over(MonoTime now) {
   const ReplyReader::Saved saved = reader_.save();
   TurnState state;
   state.reader.assign(saved.begin(), saved.end());
   state.waited = clock_.waited(now, rule());
+  clock_.hand_over();
   return state;
 }
 

@@ -53,7 +53,7 @@ class TurnMeter {
   [[nodiscard]] TalliedTimes take(MonoTime now);
 
   // For a hot restart, after take(). Without a state, the connection's replies are not measured.
-  [[nodiscard]] TurnState save(MonoTime now) const;
+  [[nodiscard]] TurnState hand_over(MonoTime now);
   void resume(const std::optional<TurnState>& state, MonoTime now);
 
  private:
