@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Holds the tree to its rules: layers, limits, calls, messages, texts, unity, patterns, docs, releases, headers.
+"""Holds the tree to its rules: layers, limits, calls, messages, texts, unity, patterns, docs, releases, diagnosis, headers.
 
 usage: lint.py [--root DIR] [--cache DIR] [--build DIR] [--sizes] [RULE...]
 
@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 
 import calls
+import diagnosis
 import docs
 import headers
 import layers
@@ -25,7 +26,8 @@ from tree import read_tree
 
 RULES = {"layers": layers.check, "limits": limits.check, "calls": calls.check, "messages": messages.check,
          "texts": texts.check, "unity": unity.check,
-         "patterns": patterns.check, "docs": docs.check, "releases": releases.check}
+         "patterns": patterns.check, "docs": docs.check, "releases": releases.check,
+         "diagnosis": diagnosis.check}
 
 
 def main():

@@ -5,6 +5,7 @@ import unittest
 from pathlib import Path
 
 import calls
+import diagnosis
 import docs
 import documented_limits
 import headers
@@ -406,6 +407,22 @@ class Releases(unittest.TestCase):
     def test_lists(self):
         for path, text in (("docs/upgrades.md", "| 0.1.0 | 2 |\n| 0.2.0 | 4 |"), ("scripts/lib.sh", ""), (releases.TABLE, "")):
             self.assertEqual(self.found(path, text), [(path, 0)])
+
+
+class Diagnosis(unittest.TestCase):
+    def found(self, source="", page="| `host`, `zone` | A host fails. |"):
+        tree = Tree({diagnosis.CHECKS: '{.name = "clock",\n .reported = Reported::Errors}, {.name = "peers"},',
+                     diagnosis.RULES: 'kProblemRules[] = {{.name = "zone"}}; {.name = "restart"}',
+                     diagnosis.PAGE: page, "server/problems/a.cc": source, "cli/a.cc": 'step.check == "peers"'})
+        return [finding.path for finding in diagnosis.check(tree)]
+
+    def test_checks(self):
+        for use in ('found.check == "{}"', 'check.in({{"clock", "{}"}})', 'model::CheckName("{}")'):
+            self.assertEqual(self.found(use.format("clock")), [])
+            self.assertEqual(self.found(use.format("peers")), ["server/problems/a.cc"])
+
+    def test_rules(self):
+        self.assertEqual(self.found(page="| `host` | See `zone`. |"), [diagnosis.PAGE])
 
 
 if __name__ == "__main__":
