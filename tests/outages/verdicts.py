@@ -6,6 +6,9 @@ NOTICE_SECONDS = 90
 JUDGED_SECONDS = 60
 HARM_FAILED_SHARE = 0.05
 HARM_FACTOR, HARM_SECONDS = 2, 0.1
+# As in model/problems/problem_names.h: these blame a host or the network, and the service is only a victim.
+INFRASTRUCTURE_RULES = {"host", "finding", "agent-down", "unreachable-host", "address-change", "zone",
+                        "caller-host", "network-delay", "packet-loss", "unreachable-peer"}
 
 
 def is_harmed(now, before):
@@ -64,7 +67,8 @@ KINDS = {
 
 
 def blamed(problem):
-    return {problem.get("Service"), problem.get("Node")} - {None, ""}
+    service = None if problem["Rule"] in INFRASTRUCTURE_RULES else problem.get("Service")
+    return {service, problem.get("Node")} - {None, ""}
 
 
 def is_about(problem, situation):
