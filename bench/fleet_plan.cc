@@ -15,6 +15,8 @@ constexpr std::uint64_t kCallsPerStep = 24;  // to each upstream
 
 constexpr std::size_t kTypicalLatencyBucket = 4;  // up to 1 ms
 constexpr std::uint64_t kBytesPerCall = 100;
+constexpr std::uint64_t kMicrosPerCall = 800;
+constexpr std::uint64_t kRoundTripMicros = 200;
 
 Result<HostPlan> parse_host(std::string_view line) {
   MESH_TRY(json, parse_json(line));
@@ -35,6 +37,13 @@ model::TrafficSlice slice_of(model::TrafficDimension dimension, std::string valu
   slice.latencies.resize(kTypicalLatencyBucket + 2);
   slice.latencies[kTypicalLatencyBucket] = calls - 1;
   slice.latencies.back() = 1;
+  if (dimension == model::TrafficDimension::Status) return slice;
+  add_slice_count(slice, model::SliceCount::Timed, calls);
+  add_slice_count(slice, model::SliceCount::Micros, calls * kMicrosPerCall);
+  if (dimension == model::TrafficDimension::Instance || dimension == model::TrafficDimension::Path)
+    return slice;
+  add_slice_count(slice, model::SliceCount::RoundTrips, 1);
+  add_slice_count(slice, model::SliceCount::RoundTripMicros, kRoundTripMicros);
   return slice;
 }
 
@@ -66,6 +75,8 @@ std::vector<model::PairCounts> FleetPlan::calls_from(const HostPlan& host) const
       pair.counts[model::TrafficColumn::Calls] = pair.counts[model::TrafficColumn::Requests] = kCallsPerStep;
       pair.counts[model::TrafficColumn::Latency + kTypicalLatencyBucket] = kCallsPerStep;
       pair.counts[model::TrafficColumn::Received] = kCallsPerStep * kBytesPerCall;
+      pair.counts[model::TrafficColumn::Timed] = kCallsPerStep;
+      pair.counts[model::TrafficColumn::Micros] = kCallsPerStep * kMicrosPerCall;
       const std::vector<std::string>& targets = services_.at(upstream.name).hosts;
       for (const std::string& target : targets) {
         const std::uint64_t calls = std::max<std::uint64_t>(kCallsPerStep / targets.size(), 1);

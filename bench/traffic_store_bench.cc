@@ -29,9 +29,13 @@ model::TrafficReport report_of(std::size_t service) {
     for (const std::size_t column : {model::TrafficColumn::Requests, model::TrafficColumn::Sent,
                                      model::TrafficColumn::Received, model::TrafficColumn::Calls})
       pair.counts[column] = 300;
+    pair.counts[model::TrafficColumn::Timed] = 300;
+    pair.counts[model::TrafficColumn::Micros] = 240'000;
     for (std::size_t i = 0; i < 6; ++i) pair.counts[model::TrafficColumn::Latency + 3 + i] = 50;
     const auto add = [&pair](model::TrafficDimension dimension, const std::string& value) {
       pair.slices.push_back({static_cast<std::uint32_t>(dimension), value, 100, 0, 0, {0, 0, 0, 20, 50, 30}});
+      add_slice_count(pair.slices.back(), model::SliceCount::Timed, 100);
+      add_slice_count(pair.slices.back(), model::SliceCount::Micros, 80'000);
     };
     for (std::size_t i = 0; i < 3; ++i) {
       const std::string host = fmt::format("host-{}", (callee + i) % 500);

@@ -202,6 +202,7 @@ e2e_tests = {
   'successor': {'full': true},
   'traces': {'needs': needs_bpf + ['[monitoring]', 'npm']},
   'harm': {'full': true, 'timeout': 900},
+  'response_times': {'needs': needs_bpf + ['has:/dev/net/tun', '[programs]'], 'full': true},
   'traffic_history_agent': {'script': 'traffic_history', 'args': [build_root, 'agent'], 'full': true},
   'traffic_history_servers': {'script': 'traffic_history', 'args': [build_root, 'servers'], 'full': true, 'timeout': 600},
   'transparency': {},

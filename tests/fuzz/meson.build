@@ -45,6 +45,7 @@ fuzz_targets = {
   'proxy_header': [agent_proxy],
   'raft_message': [raft],
   'raft_opening': [server],
+  'replies': [agent_proxy],
   'route': [model],
   'rpc_frame': [net],
   'registered': [agent],

@@ -9,6 +9,7 @@ unit_proxy = executable('unit_proxy',
   'http/forwarded_test.cc', 'http/grpc_status_test.cc', 'tcp/going_away_test.cc', 'http/request_terms_test.cc', 'auth/admission_test.cc', 'auth/client_ip_test.cc', 'balancing/selector_test.cc',
   'balancing/service_loader_test.cc', 'snapshot/remote_site_test.cc', 'snapshot/local_references_test.cc', 'explain_agreement_test.cc', 'http/filter_trailers_test.cc', 'http/filter_waits_test.cc', 'http/contract_filter_test.cc', 'http/route_filters_test.cc', 'limits/inbound_limits_test.cc', 'listeners/direct_test.cc', 'transport/listener_guard_test.cc',
   'balancing/retry_policy_test.cc', 'http/call/call_record_test.cc', 'http/call/call_timeouts_test.cc', 'http/call/response_writer_test.cc', 'http/call/retained_body_test.cc',
+  'telemetry/measurements_test.cc', 'telemetry/reply_reader_test.cc', 'telemetry/turn_clock_test.cc',
   'udp/ports_test.cc',
   'udp/udp_test.cc', 'limits/idle_connections_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [agent_proxy, mbedtls, nettle, dependency('hogweed'), unit_test_dep])

@@ -178,6 +178,23 @@ TEST_CASE("a report keeps the failing and the busiest values, and sums the rest"
   EXPECT_EQ(calls["(other)"], 100 - (kReportedValuesMax - 2));
 }
 
+TEST_CASE("a report with every count in every slice fits the servers' limits") {
+  std::vector<model::PairCounts> parts;
+  for (std::size_t i = 0; i < model::kTrafficReportPairsMax; ++i) {
+    model::PairCounts& pair = parts.emplace_back(counted(fmt::format("service-{:0>55}", i), 1000));
+    std::ranges::fill(pair.counts, 100'000'000);
+    for (int path = 0; path < 2; ++path) {
+      add_path(pair, fmt::format("/{}", path), 1, 0);
+      pair.slices.back().latencies.assign(model::kTrafficLatencyBounds.size() + 1, 1);
+      pair.slices.back().extras.assign(static_cast<std::size_t>(model::SliceCount::End), 1);
+    }
+  }
+  const DecodeLimits limits{.size_max = std::size_t{2} << 20, .memory_max = std::size_t{8} << 20};
+  const auto decoded = decode<model::TrafficReport>(encode(merge_traffic(std::move(parts))), limits);
+  REQUIRE(decoded.ok());
+  EXPECT_EQ(decoded->pairs.back().slices.size(), 2U);
+}
+
 TEST_CASE("a full report fits the servers' limits and keeps the slices of a failing pair") {
   std::vector<model::PairCounts> parts;
   for (std::size_t i = 0; i <= model::kTrafficReportPairsMax; ++i) {

@@ -1,6 +1,7 @@
 #include "server/traffic/traffic_store.h"
 
 #include "base/os/file.h"
+#include "server/traffic/traffic_merge.h"
 #include "tests/test.h"
 
 namespace mesh::server::traffic_store_test {
@@ -37,6 +38,42 @@ TEST_CASE("a slice's extras are stored in format 1, behind the latencies") {
   const Bytes file = encode_traffic_file(step);
   EXPECT_EQ(read_be32(file.substr(8)), 1U);
   EXPECT(decode_traffic_file(file, TrafficDetail::Slices).value() == step);
+}
+
+TEST_CASE("released agents' calls have no time, and do not lower the mean in any tier") {
+  const TempDir folder = TempDir::make().value();
+  TrafficStore store(folder.path(), 0);
+  model::PairCounts released = step_at(kStart).pairs[0];
+  released.counts.resize(model::TrafficColumn::Timed);
+  model::PairCounts other = released;
+  other.destination = "old";
+  model::PairCounts current = step_at(kStart).pairs[0];
+  current.counts[model::TrafficColumn::Timed] = current.counts[model::TrafficColumn::Turns] = 50;
+  current.counts[model::TrafficColumn::Micros] = 12'500'000;
+  current.counts[model::TrafficColumn::Replies] = 40;
+  current.counts[model::TrafficColumn::ErrorReplies] = 10;
+  model::PairCounts newer = other;
+  newer.counts.resize(model::TrafficColumn::End);
+  newer.counts.resize(model::TrafficColumn::End + 3, 7);
+  WallTime now = kStart;
+  for (; now < kStart + minutes(2); now += model::kTrafficStep) {
+    TrafficMerger merger;
+    for (model::PairCounts pair : {released, other, current, newer}) {
+      sanitize_pair(pair, "");
+      (void)merger.add(pair);
+    }
+    model::TrafficStep step = merger.take();
+    step.start = now;
+    step.recorded = 1;
+    store.record(step);
+  }
+  for (const Duration since : {minutes(2), minutes(30)}) {
+    const model::TrafficRates mixed = store.query({.since = since, .destination = "api"}, {}, now).total;
+    EXPECT(mixed.mean == 0.25 && mixed.error_replies == 0.25);
+    EXPECT_EQ(mixed.turns, 5);
+    const model::TrafficRates old = store.query({.since = since, .destination = "old"}, {}, now).total;
+    EXPECT(old.calls == 20 && !old.mean && !old.error_replies);
+  }
 }
 
 TEST_CASE("missing reports are stored, and add up in rollups and queries") {
