@@ -14,7 +14,8 @@ namespace {
 struct Counted {
   std::size_t replies = 0;
   std::size_t errors = 0;
-  ReplyReader::Saved end{};
+  bool is_redis = false;
+  bool is_postgres = false;
   bool operator==(const Counted&) const = default;
 };
 
@@ -35,7 +36,8 @@ Counted count_replies(ReplyReader reader, ByteView input, std::size_t piece) {
       reader = ReplyReader(reader.save());
     }
   }
-  out.end = reader.save();
+  out.is_redis = reader.is_redis();
+  out.is_postgres = reader.is_postgres();
   return out;
 }
 

@@ -1,6 +1,9 @@
 #include "agent/proxy/telemetry/reply_reader.h"
 
+#include <endian.h>
+
 #include <algorithm>
+#include <cstring>
 
 namespace mesh::proxy {
 namespace {
@@ -16,9 +19,10 @@ constexpr std::string_view kPostgresTerminate("X\0\0\0\4", 5);
 
 constexpr std::uint8_t kRedisDigitsMax = 10;
 constexpr std::uint8_t kRedisNegative = 0x80;  // in length_, for the "-1" of RESP2's null
-constexpr auto kRedisBlockingCommands =
-    std::to_array<std::string_view>({"blpop", "brpop", "brpoplpush", "blmove", "blmpop", "bzpopmin",
-                                     "bzpopmax", "bzmpop", "xread", "xreadgroup", "wait", "waitaof"});
+// A replica acknowledges with REPLCONF, which gets no reply.
+constexpr auto kRedisBlockingCommands = std::to_array<std::string_view>(
+    {"blpop", "brpop", "brpoplpush", "blmove", "blmpop", "bzpopmin", "bzpopmax", "bzmpop", "xread",
+     "xreadgroup", "wait", "waitaof", "replconf"});
 
 bool is_decimal_digit(char byte) { return byte >= '0' && byte <= '9'; }
 
@@ -26,6 +30,41 @@ char take_first_byte(ByteView& data) {
   const char byte = data.front();
   data.remove_prefix(1);
   return byte;
+}
+
+// The next two skip the bulk of a large reply, as far as it is complete and well formed. The steps read the
+// rest.
+
+// Returns how many strings it skipped, which is at most `count_max`.
+std::uint32_t skip_redis_strings(ByteView& data, std::uint32_t count_max) {
+  constexpr std::ptrdiff_t kHeaderBytesMax = 8;  // "$12345\r\n"
+  const char* at = data.data();
+  const char* const end = at + data.size();
+  std::uint32_t count = 0;
+  for (; count < count_max && end - at >= kHeaderBytesMax && at[0] == '$' && is_decimal_digit(at[1]);
+       ++count) {
+    std::ptrdiff_t length = at[1] - '0';
+    const char* line_end = at + 2;
+    for (; line_end < at + kHeaderBytesMax - 2 && is_decimal_digit(*line_end); ++line_end)
+      length = length * 10 + (*line_end - '0');
+    if (end - line_end < length + 4 || std::memcmp(line_end, "\r\n", 2) != 0 ||
+        std::memcmp(line_end + 2 + length, "\r\n", 2) != 0)
+      break;
+    at = line_end + length + 4;
+  }
+  data = ByteView(at, static_cast<std::size_t>(end - at));
+  return count;
+}
+
+// Leaves at least one byte.
+void skip_postgres_rows(ByteView& data) {
+  while (data.size() > 5 && data[0] == 'D') {
+    std::uint32_t length = 0;
+    std::memcpy(&length, data.data() + 1, sizeof length);
+    length = be32toh(length);
+    if (length < 4 || length > kPostgresMessageBytesMax || length >= data.size() - 1) return;
+    data.remove_prefix(1 + std::size_t{length});
+  }
 }
 
 // "*3\r\n$5\r\nBLPOP\r\n"
@@ -37,7 +76,8 @@ bool begins_blocking_command(ByteView data) {
   if (at == end) return false;
   data.remove_prefix(at);
   const auto same_letter = [](char lower, char byte) { return lower == (byte | 0x20); };
-  if (!same_letter('b', data[0]) && !same_letter('x', data[0]) && !same_letter('w', data[0])) return false;
+  const int first = data[0] | 0x20;
+  if (first != 'b' && first != 'x' && first != 'w' && first != 'r') return false;
   return std::ranges::any_of(kRedisBlockingCommands, [&](std::string_view name) {
     return data.size() > name.size() && data[name.size()] == '\r' &&
            std::equal(name.begin(), name.end(), data.begin(), same_letter);
@@ -137,6 +177,7 @@ bool ReplyReader::skip_body(ByteView& data) {
 
 void ReplyReader::read_postgres(ByteView& data, ReplyCounts& counts) {
   if (step_ == Step::PostgresType) {
+    skip_postgres_rows(data);
     type_ = take_first_byte(data);
     if (std::ranges::find(kPostgresServerTypes, type_) == kPostgresServerTypes.end()) return stop();
     number_ = length_ = 0;
@@ -167,7 +208,8 @@ void ReplyReader::count_postgres_message(ReplyCounts& counts) {
 // ---- Redis: nested values, of which only the number that is still due matters ----
 
 void ReplyReader::read_redis(ByteView& data, ReplyCounts& counts) {
-  if (step_ == Step::RedisType) begin_redis_value(take_first_byte(data));
+  if (step_ == Step::RedisType && pending_ > 1) pending_ -= skip_redis_strings(data, pending_ - 1);
+  if (step_ == Step::RedisType && !data.empty()) begin_redis_value(take_first_byte(data));
   if (step_ == Step::RedisNumber) read_redis_number(data);
   if (step_ == Step::RedisLine) {
     const std::size_t end = data.find('\r');

@@ -69,10 +69,13 @@ TEST_CASE("released agents' calls have no time, and do not lower the mean in any
   }
   for (const Duration since : {minutes(2), minutes(30)}) {
     const model::TrafficRates mixed = store.query({.since = since, .destination = "api"}, {}, now).total;
-    EXPECT(mixed.mean == 0.25 && mixed.error_replies == 0.25);
+    EXPECT(mixed.mean == 0.25);
+    EXPECT(mixed.error_replies == 0.25);
     EXPECT_EQ(mixed.turns, 5);
     const model::TrafficRates old = store.query({.since = since, .destination = "old"}, {}, now).total;
-    EXPECT(old.calls == 20 && !old.mean && !old.error_replies);
+    EXPECT_EQ(old.calls, 20);
+    EXPECT(!old.mean);
+    EXPECT(!old.error_replies);
   }
 }
 

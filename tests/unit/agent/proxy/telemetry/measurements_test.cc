@@ -31,12 +31,17 @@ std::uint64_t sliced(const model::PairCounts& pair, TrafficDimension dimension, 
 
 void let_pass(TwoHosts& two, Duration time) {
   const MonoTime end = mono_now() + time;
-  REQUIRE(two.until([&] { return mono_now() >= end; }));
+  while (mono_now() < end) (void)two.loop.run_until([] { return false; }, end - mono_now());
+}
+
+// The tally must be on before a connection selects its instance.
+net::Endpoint tallied_address(TwoHosts& two) {
+  two.a.proxy->enable_call_tally();
+  net::settle(two.loop, 5);
+  return two.a.mesh_address();
 }
 
 struct Conversation {
-  Conversation() { two.a.proxy->enable_call_tally(); }
-
   void ask(ByteView request) {
     client.write(Bytes(request));
     asked += request;
@@ -49,7 +54,7 @@ struct Conversation {
   }
 
   TwoHosts two;
-  CallingProgram client{two.loop, two.a.mesh_address()};
+  CallingProgram client{two.loop, tallied_address(two)};
   Bytes asked;
   Bytes replied;
 };
@@ -166,7 +171,7 @@ TEST_CASE("a handshake measures the round trip to a listening port, and nothing 
   LinkProbes probes(two.loop, links, Duration{});
   const CalledHost open{"open", "b", two.b.proxy->inbound_address().address()};
   const CalledHost closed{"closed", "c", {open.address.ip, 1}};
-  EXPECT(!links.round_trip(open) && !links.round_trip(closed));
+  for (const CalledHost& host : {open, closed}) EXPECT(!links.round_trip(host));
   links.end_report();
   probes.schedule();
   REQUIRE(two.until([&] { return links.round_trip(open).has_value(); }));

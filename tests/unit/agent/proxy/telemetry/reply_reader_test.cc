@@ -78,6 +78,12 @@ TEST_CASE("replies: a Redis reply with any error counts once, and a push does no
   EXPECT_EQ(outcome({kPing, ">2\r\n$7\r\nmessage\r\n*1\r\n+x\r\n+OK\r\n"}), "redis 1 0");
 }
 
+TEST_CASE("replies: a Redis array ends after its last string, and each of them is checked") {
+  const Bytes strings = "$12\r\n-ERR\r\n-ERR\r\n\r\n$0\r\n\r\n$000003\r\nabc\r\n$2\r\nab\r\n";
+  EXPECT_EQ(outcome({kPing, "*4\r\n" + strings + strings}), "redis 5 0");
+  EXPECT_EQ(outcome({kPing, "*6\r\n$2\r\nabc\n" + strings + "+OK\r\n"}), "none 0 0");
+}
+
 TEST_CASE("replies: anything unexpected from Redis ends the count") {
   for (const char* wrong : {"hello\r\n", "$?\r\n", "$\r\n", "$-2\r\n", "%-1\r\n", "$1\r\nab\r\n", "+OK\rx",
                             "*12345678901\r\n", "%4000000000\r\n", "$1x\r\n"}) {
