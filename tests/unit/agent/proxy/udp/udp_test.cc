@@ -119,6 +119,27 @@ TEST_CASE("udp: datagrams of any size and their replies keep their boundaries an
   EXPECT_EQ(hosts.dropped(), 0);
 }
 
+TEST_CASE("udp: an address in a chunk reaches only the instance that stores it") {
+  UdpHosts hosts;
+  const std::uint32_t first = model::AddressChunk(7).first();
+  std::vector<MeshEndpoint> list{hosts.b.endpoint("logs-1"), hosts.c.endpoint("logs-1")};
+  list[0].stored_address = first;
+  list[1].stored_address = first + 1;
+  auto service = std::make_shared<ServiceEndpoints>();
+  service->ports[""] = service->udp_ports["udp/514"] = list;
+  auto name = std::make_shared<model::Name>();
+  name->address = kLogs.ip.to_string();
+  hosts.a.next.chunk_owners = table_of<model::ChunkOwners>({{7, name}});
+  hosts.a.next.endpoints = table_of<EndpointTable>({{"logs", service}});
+  hosts.a.publish();
+  for (const std::uint32_t n : {2U, 1U, 0U})
+    hosts.senders.send(n + 1, std::to_string(n), {net::IpAddress::v4(first + n), 514});
+  REQUIRE(hosts.until([&] { return hosts.on_b.received.size() + hosts.on_c.received.size() == 2; }));
+  EXPECT(hosts.on_b.received == std::vector<Bytes>{"0"});
+  EXPECT(hosts.on_c.received == std::vector<Bytes>{"1"});
+  EXPECT_EQ(hosts.dropped(), 1);
+}
+
 TEST_CASE("udp: a backlog from the handshake does not overflow the application's socket") {
   UdpHosts hosts;
   std::vector<Bytes> sent;
