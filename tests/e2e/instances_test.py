@@ -281,7 +281,8 @@ class Test(CapturingMesh):
         configure(self.backend, *crowd)
         self.backend.ctl("reload")
         self.server.ctl("intentions", "allow", "app", "crowd")
-        eventually("the idle instances", lambda: len(self.server.http.get("/v1/catalog/service/crowd")) == 257)
+        path = "/v1/catalog/service/crowd"
+        eventually("the idle instances", lambda: len(self.server.http.json(path)) == len(crowd))
         late = self.members[1:]
         configure(self.backend, *crowd, *({**member.definition(), "name": "crowd"} for member in late))
         self.backend.ctl("reload")
