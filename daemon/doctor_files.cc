@@ -62,6 +62,7 @@ Status check_listeners(const FileCheck& check, const model::Config& next) {
                                            Listener{"dns", &Config::Ports::dns, &Config::client},
                                            Listener{"gossip", &Config::Ports::gossip, &Config::bind},
                                            Listener{"mesh", &Config::Ports::mesh, &Config::bind},
+                                           Listener{"metrics", &Config::Ports::metrics, &Config::bind},
                                            Listener{"rpc", &Config::Ports::rpc, &Config::bind}}) {
     const std::string& list = (next.*address).empty() ? running.*address : next.*address;
     for (const std::string& text : model::split_addresses(list)) {

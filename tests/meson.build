@@ -156,6 +156,7 @@ e2e_tests = {
   'members': {},
   'mesh': {},
   'monitoring': {'args': [], 'needs': ['[monitoring]']},
+  'prometheus': {'needs': needs_bpf + ['[monitoring]']},
   'network_manager': {'needs': needs_bpf + ['has:apt-get', 'has:systemctl'], 'full': true, 'timeout': 900},
   'onboarding': {},
   'operator': {},

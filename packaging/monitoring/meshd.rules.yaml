@@ -2,8 +2,11 @@
 groups:
   - name: meshd-servers
     rules:
+      # Servers that are down export nothing. Their targets' role remains, or else their last samples.
       - alert: MeshNoLeader
-        expr: sum by (job) (meshd_raft_leader) == 0
+        expr: >-
+          group by (job) (last_over_time(meshd_raft_leader[1h]) or up{job="meshd",role="server"})
+          unless on (job) meshd_raft_leader == 1
         for: 30s
         labels: {severity: critical}
         annotations:
@@ -14,7 +17,9 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "Server {{ $labels.peer }} is unreachable from the other servers"
+          summary: >-
+            Server {{ with printf "meshd_raft_server_info{job=%q,peer=%q} == 1" $labels.job $labels.peer | query -}}
+            {{ . | first | label "node" }}{{ else }}{{ $labels.peer }}{{ end }} is unreachable from the other servers
           action: "Start meshd-server on it, or see `meshctl cluster replace --help`. Another failure may cause quorum loss."
       - alert: MeshDiskFull
         expr: meshd_raft_disk_full == 1
@@ -138,12 +143,20 @@ groups:
 
   - name: meshd-services
     rules:
-      # Servers up to 0.3.0 lack meshd_problems_silenced.
+      # Servers up to 0.3.0 lack meshd_problems_silenced, and those up to 0.4.0 meshd_problems_info.
+      # The places are not labels, so that a problem whose cause moves does not restart the five minutes.
       - alert: MeshProblem
         expr: max by (job, severity, kind) (meshd_problems - (meshd_problems_silenced or meshd_problems * 0)) > 0
         for: 5m
         annotations:
-          summary: "The mesh reports {{ $value }} {{ $labels.severity }} problem(s) of kind {{ $labels.kind }}"
+          summary: >-
+            {{ if eq $labels.kind "errors" }}Calls are failing{{ else if eq $labels.kind "slow" }}Calls are slow
+            {{- else if eq $labels.kind "check" }}Health checks are failing
+            {{- else if eq $labels.kind "host" }}A host has a problem{{ else }}The cluster has a problem{{ end }}
+            {{- $places := printf "group by (service, node) (meshd_problems_info{job=%q,severity=%q,kind=%q} == 1 unless meshd_problems_info{service='',node=''})" $labels.job $labels.severity $labels.kind | query | sortByLabel "node" | sortByLabel "service" }}
+            {{- range $i, $place := $places }}{{ if lt $i 5 }}{{ if $i }}, {{ else }}: {{ end }}
+            {{- with $place.Labels }}{{ if and .service .node }}{{ .service }} (node {{ .node }}){{ else }}{{ or .service .node }}{{ end }}{{ end }}
+            {{- end }}{{ end }}{{ if gt (len $places) 5 }} and others{{ end }}
           action: "Run `meshctl problems` to see the cause, the evidence and the next step."
       # Agents up to 0.2.0 lack meshd_proxy_calls_total, so their HTTP statuses are used instead.
       - alert: MeshRequestsFail

@@ -110,10 +110,10 @@ tests:
       - {series: 'meshd_proxy_calls_total{job="meshd",instance="a",direction="outbound",source="web",destination="db",result="succeeded"}', values: "0+45x30"}
       - {series: 'meshd_proxy_calls_total{job="meshd",instance="a",direction="outbound",source="web",destination="db",result="failed"}', values: "0+15x30"}
       - {series: 'meshd_proxy_http_requests_total{job="meshd",instance="a",direction="outbound",source="web",destination="api",code="0"}', values: "0+60x30"}
-      - {series: 'meshd_problems{job="meshd",instance="a",severity="critical",kind="traffic"}', values: "1x30"}
+      - {series: 'meshd_problems{job="meshd",instance="a",severity="critical",kind="errors"}', values: "1x30"}
       - {series: 'meshd_problems{job="meshd",instance="a",severity="warning",kind="slow"}', values: "2x30"}
       - {series: 'meshd_problems_silenced{job="meshd",instance="a",severity="warning",kind="slow"}', values: "2x30"}
-      - {series: 'meshd_problems{job="meshd",instance="a",severity="warning",kind="traffic"}', values: "0x30"}
+      - {series: 'meshd_problems{job="meshd",instance="a",severity="warning",kind="errors"}', values: "0x30"}
     alert_rule_test:
       - eval_time: 15m
         alertname: MeshRequestsFail
@@ -125,9 +125,9 @@ tests:
       - eval_time: 15m
         alertname: MeshProblem
         exp_alerts:
-          - exp_labels: {severity: critical, job: meshd, kind: traffic}
+          - exp_labels: {severity: critical, job: meshd, kind: errors}
             exp_annotations:
-              summary: "The mesh reports 1 critical problem(s) of kind traffic"
+              summary: "Calls are failing"
               action: "Run `meshctl problems` to see the cause, the evidence and the next step."
   - interval: 1m
     input_series:  # of a port without HTTP, and of one with it
@@ -198,3 +198,50 @@ tests:
               summary: "a: the daemon crashed, which reset the host's connections"
               action: "Run `meshctl debug` on the host to collect the crash report and the log."
       - {eval_time: 70m, alertname: MeshDaemonCrashed}
+  - interval: 1m
+    input_series:  # every server is down; another cluster has only agents as targets
+      - {series: 'up{job="meshd",instance="a",role="server"}', values: "1x4 0x120"}
+      - {series: 'meshd_raft_leader{job="meshd",instance="a",role="server"}', values: "1x4 stale"}
+      - {series: 'meshd_raft_leader{job="static",instance="s"}', values: "1x4 stale"}
+      - {series: 'up{job="agents",instance="b"}', values: "1x125"}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: MeshNoLeader}
+      - eval_time: 7m
+        alertname: MeshNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, job: meshd}
+            exp_annotations: &no_leader
+              summary: "The cluster has no leader, so writes fail"
+              action: "Service traffic is not affected. Run `meshctl cluster status` on a server to find the missing servers. Restore a majority, or see `meshctl cluster recover --help`."
+          - {exp_labels: {severity: critical, job: static}, exp_annotations: *no_leader}
+      - eval_time: 2h
+        alertname: MeshNoLeader
+        exp_alerts: [{exp_labels: {severity: critical, job: meshd}, exp_annotations: *no_leader}]
+  - interval: 1m
+    input_series:  # server 4 has no name, as with servers up to 0.4.0
+      - {series: 'meshd_raft_peer_connected{job="meshd",instance="a",peer="3",lane="urgent"}', values: "0x20"}
+      - {series: 'meshd_raft_peer_connected{job="meshd",instance="a",peer="4",lane="urgent"}', values: "0x20"}
+      - {series: 'meshd_raft_server_info{job="meshd",instance="a",peer="3",node="host-c"}', values: "1x20"}
+      - {series: 'meshd_problems{job="meshd",instance="a",severity="critical",kind="slow"}', values: "4x20"}
+      - {series: 'meshd_problems_info{job="meshd",instance="a",severity="critical",kind="slow",service="pay"}', values: "1x20"}
+      - {series: 'meshd_problems_info{job="meshd",instance="a",severity="critical",kind="slow",service="db",node="host-d"}', values: "1x20"}
+      - {series: 'meshd_problems_info{job="meshd",instance="a",severity="critical",kind="slow",node="host-e"}', values: "1x20"}
+      - {series: 'meshd_problems_info{job="meshd",instance="a",severity="critical",kind="slow"}', values: "1x20"}
+      - {series: 'meshd_problems_info{job="meshd",instance="a",severity="critical",kind="slow",service="recovered"}', values: "1x5 0x15"}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: MeshServerLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: meshd, peer: "3"}
+            exp_annotations:
+              summary: "Server host-c is unreachable from the other servers"
+              action: &replace "Start meshd-server on it, or see `meshctl cluster replace --help`. Another failure may cause quorum loss."
+          - exp_labels: {severity: critical, job: meshd, peer: "4"}
+            exp_annotations: {summary: "Server 4 is unreachable from the other servers", action: *replace}
+      - eval_time: 10m
+        alertname: MeshProblem
+        exp_alerts:
+          - exp_labels: {severity: critical, job: meshd, kind: slow}
+            exp_annotations:
+              summary: "Calls are slow: host-e, db (node host-d), pay"
+              action: "Run `meshctl problems` to see the cause, the evidence and the next step."

@@ -186,7 +186,7 @@ Status handlers::agent_members(Reading& reading) {
   return {};
 }
 
-// In the format of Prometheus' http_sd_configs. Failed members stay, so that `up` reports them.
+// In the format of Prometheus' http_sd_configs. A host that failed or stopped stays until it is removed or reaped, so that `up` reports it.
 Status handlers::scrape_targets(Reading& reading) {
   const auto port = net::parse_port(reading.target().query.get("port").value_or(""));
   if (!port.ok() || *port == 0) return error(Code::Invalid, "port: specify the agents' ports.metrics, as in ?port=8505");
@@ -197,13 +197,15 @@ Status handlers::scrape_targets(Reading& reading) {
   out.begin_list();
   for_each_member(view, [&](const Member& member) {
     const auto ip = net::IpAddress::parse(member.address);
-    if (member.status == MemberStatus::Left || !ip.ok() || !reading.shows(model::AclResource::Node, member.name)) return;
+    const bool is_gone = member.status == MemberStatus::Left && view.catalog.node_name_of(member.node_id).empty();
+    if (is_gone || !ip.ok() || !reading.shows(model::AclResource::Node, member.name)) return;
     out.begin_object();
     out.key("targets");
     write_texts(out, std::array{net::Address{*ip, *port}.to_string()});
     write_pairs(out, "labels", std::map<std::string, std::string>{{"instance", member.name},
                                                                   {"__meta_meshd_datacenter", view.datacenter},
-                                                                  {"__meta_meshd_role", member.server ? "server" : "agent"}});
+                                                                  {"__meta_meshd_stopped", member.status == MemberStatus::Left ? "true" : "false"},
+                                                                  {"role", member.server ? "server" : "agent"}});
     out.end_object();
   });
   out.end_list();

@@ -222,6 +222,17 @@ TEST_CASE("the main file may be a pipe for a person who waits, not for a daemon"
   }
 }
 
+TEST_CASE("the metrics port is off by default, and requires the networks of its clients") {
+  EXPECT_EQ(load_config({})->ports.metrics, kPortOff);
+  Folder folder;
+  folder.write("meshd.yaml", "ports: {metrics: 8505}");
+  EXPECT(has(load_config(folder.sources()).error().message, "requires http_config.allow_metrics_from"));
+  folder.write("conf.d/metrics.yaml", "http_config: {allow_metrics_from: [lan]}");
+  EXPECT(has(load_config(folder.sources()).error().message, "allow_metrics_from: \"lan\" is not a network"));
+  folder.write("conf.d/metrics.yaml", "http_config: {allow_metrics_from: [10.0.0.9/32]}");
+  EXPECT_EQ(load_config(folder.sources())->ports.metrics, 8505);
+}
+
 TEST_CASE("a main file that is missing is an error, a missing conf.d is none") {
   Folder folder;
   EXPECT_EQ(outcome_of(load_config(folder.sources())), Code::NotFound);
