@@ -133,6 +133,7 @@ class Application:
                     writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
                     break
                 if self.plan["protocol"] == "tcp":
+                    await asyncio.sleep(self.fault.get("delay", 0))
                     writer.write(b" " * self.fault.get("padding", 0) + request)
                 else:
                     status = await self.status_for(request.split()[1].decode())

@@ -62,7 +62,7 @@ def a_failing_tcp_service_is_not_green(shop, page):
     call_until("an unhealthy service", lambda: page.count(".vertex.bad, .vertex.warn"))
     page.open(f"explain?source={source}&destination=ghost", "of calls failed", "CONNECT_REFUSED")
     expect(not page.count(".verdict.good"), "a failing call is shown as fine")
-    page.open("services/ghost", "No HTTP or gRPC responses")
+    page.open("services/ghost", "Response time", "Not measured")
     page.open("services?q=ghost", "1 of 1 instance")
     call_until("an unhealthy row", lambda: not page.count("tbody .good"))
     call_until("a problem that offers a probe", lambda: find_action(shop, "ghost", "probe"))
@@ -74,7 +74,7 @@ def a_failing_tcp_service_is_not_green(shop, page):
 
 
 def undo_from_a_problem(shop, page):
-    page.open("graph?service=redis&since=1h", "conn/s")
+    page.open("graph?service=redis&since=1h", "turns/s")
     shop.set_intention("cart", "redis", "deny")
     page.wait("a red edge", lambda: page.count(".wire.bad"))
     action = wait_until("a problem that offers an undo", lambda: find_action(shop, "redis", "undo"), 60)

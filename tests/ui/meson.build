@@ -16,5 +16,8 @@ test('ui_sso', requires, args: [needs_bpf, '[browser]', 'npm', '--', files('sso_
 test('ui_apis', requires,
   args: [needs_bpf, '[browser]', '[http]', 'npm', '--', files('apis_test.py'), build_root],
   depends: programs, suite: ['e2e', 'full'], timeout: 600)
+test('ui_measurements', requires,
+  args: [needs_bpf, '[browser]', '[programs]', 'npm', '--', files('measurements_test.py'), build_root],
+  depends: programs, suite: ['e2e', 'full'], timeout: 900)
 test('ui_demo', requires, args: [needs_bpf, '[browser]', '[demo]', '--', files('demo_journeys_test.py'), build_root],
   depends: programs, suite: ['e2e', 'full'], is_parallel: false, timeout: 600)

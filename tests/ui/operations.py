@@ -3,6 +3,19 @@
 from harness import expect, wait_until
 from incident import expand_problems, problems_of
 
+# Makes the rollout look like that of a large cluster, in which one host reports late.
+LARGE_ROLLOUT = """
+const send = fetch;
+Object.assign(window, {rolloutReads: [], quorumReads: 0});
+window.fetch = async (path, options) => {
+  const response = await send(path, options);
+  if (path.includes('autopilot/health')) quorumReads++;
+  if (!path.includes('mesh/rollout')) return response;
+  const Behind = rolloutReads.push(path.split('?')[1] ?? '') === 1 ? [{Name: 'late', Alive: true}] : [];
+  return Response.json({...await response.json(), Index: 7, Behind});
+};
+"""
+
 
 def drained_on(shop, node):
     return [check["ServiceID"] for check in shop.api.json(f"/v1/health/node/{node}")
@@ -74,4 +87,21 @@ def split_by_metadata(shop, page):
         shop.api.call("DELETE", f"/v1/config/service-{kind}/orders")
 
 
-OPERATION_STEPS = [split_by_metadata, silence_a_problem, drain_an_instance, drain_add_and_remove_nodes]
+def an_open_page_stops_reading_a_large_rollout(shop, page):
+    def reads():
+        return page.run("return window.rolloutReads")
+    page.open("services")
+    page.run(LARGE_ROLLOUT)
+    page.open("cluster", "the policy was in effect", "Check again")
+    expect(reads() == ["", "min-index=7"], reads())
+    # The quorum is polled at the same interval.
+    polls = page.run("return window.quorumReads")
+    page.wait("two more intervals", lambda: page.run("return window.quorumReads") >= polls + 2)
+    expect(len(reads()) == 2, reads())
+    page.click("Check again")
+    page.wait("reading the newest version", lambda: reads()[2:3] == [""])
+    page.driver.refresh()
+
+
+OPERATION_STEPS = [an_open_page_stops_reading_a_large_rollout, split_by_metadata,
+                   silence_a_problem, drain_an_instance, drain_add_and_remove_nodes]

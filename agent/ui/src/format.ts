@@ -13,6 +13,12 @@ export const percent = (share: number) => `${number(share * 100)}%`;
 /** Calls per second. */
 export const callsOf = ({ Calls = 0, Requests, Connections }: Rates) => Calls || Requests || Connections;
 
+/** Pooled TCP connections carry traffic without any new call. */
+export const isActive = (rates: Rates) => callsOf(rates) > 0 || rates.Mean !== undefined;
+
+/** Whether the traffic consists of TCP turns, such as a database's queries. */
+export const isTurns = ({ Turns, Requests }: Rates) => !!Turns && !Requests;
+
 /** The share of calls that failed or that the mesh rejected. Undefined if there were no calls. */
 export function errorsOf(rates: Rates): number | undefined {
   if (rates.Calls) return rates.Errors;
@@ -23,6 +29,7 @@ export function errorsOf(rates: Rates): number | undefined {
 export const currentErrorsOf = (rates: Rates) => errorsOf(rates.recent ?? rates);
 
 export function rate(rates: Rates): string {
+  if (isTurns(rates)) return `${number(rates.Turns ?? 0)} turns/s`;
   const calls = callsOf(rates);
   return `${number(calls)} ${rates.Requests || !calls ? "req/s" : "conn/s"}`;
 }
@@ -38,6 +45,10 @@ export function latency(seconds: number): string {
   if (seconds < 0.001) return `${number(seconds * 1e6)} µs`;
   return seconds < 1 ? `${number(seconds * 1000)} ms` : `${number(seconds)} s`;
 }
+
+/** A measured time, with fewer digits than latency(). */
+export const responseTime = (seconds: number) =>
+  seconds < 1e-6 ? "<1 µs" : latency(Number(seconds.toPrecision(seconds >= 0.1 && seconds < 1 ? 3 : 2)));
 
 export function bytes(value: number): string {
   for (const unit of ["B", "KiB", "MiB"]) {

@@ -5,6 +5,7 @@ import "./styles/controls.css";
 import "./styles/data.css";
 import "./styles/graph.css";
 import "./styles/problems.css";
+import "./styles/problem-path.css";
 import "./styles/phone.css";
 import { render } from "preact";
 import { asApiError, json, site } from "./api/client";

@@ -86,6 +86,7 @@ export const harmsPair =
     problem.Callers.some(
       ({ Name, Via }) => sameName(Name, Source) && sameName(Via || (problem.Service ?? ""), Destination),
     ) ||
+    !!problem.Path?.some((hop) => sameName(hop.Source, Source) && sameName(hop.Destination, Destination)) ||
     (omitsCallers(problem) &&
       aboutService(Destination)(problem) &&
       (problem.Rule === "hidden" || aboutService(Source)(problem)));

@@ -1,6 +1,6 @@
 // Queries that several screens share.
 import { useMemo } from "preact/hooks";
-import { callsOf, isListener, remoteName } from "../format";
+import { isActive, isListener, remoteName } from "../format";
 import { useStore } from "../store";
 import { ApiError, site, url, type Params } from "./client";
 import { LINK_PROBLEMS, link } from "./live";
@@ -108,9 +108,9 @@ export function useCurrentTraffic(params: Params): Result<T.Traffic> {
     }
     const joined: T.Traffic = {
       ...data,
-      Total: { ...data.Total, recent: callsOf(recent.Total) ? recent.Total : undefined },
-      Pairs: join(data.Pairs, recent.Pairs.filter(callsOf), (row) => `${row.Source} ${row.Destination}`),
-      Services: join(data.Services, recent.Services.filter(callsOf), (row) => row.Destination),
+      Total: { ...data.Total, recent: isActive(recent.Total) ? recent.Total : undefined },
+      Pairs: join(data.Pairs, recent.Pairs.filter(isActive), (row) => `${row.Source} ${row.Destination}`),
+      Services: join(data.Services, recent.Services.filter(isActive), (row) => row.Destination),
       Groups:
         data.Groups && join(data.Groups, recent.Groups?.filter((row) => row.Calls) ?? [], (row) => row.Name),
     };
@@ -125,7 +125,6 @@ export const useFlows = (params: Params) =>
   });
 export const useHistory = (params: Params) =>
   useOperator<T.History>(url("mesh/history", params), { watch: POLICY, every: 10 });
-export const useRollout = (every = 5) => useOperator<T.Rollout>("mesh/rollout", { every });
 export const useAutopilot = () =>
   useOperator<T.Autopilot>("operator/autopilot/health", { every: 5, accept: 429 });
 export const useAuthority = () => useOperator<T.Authority>("mesh/ca", { watch: ["Roots"], every: 60 });

@@ -153,7 +153,15 @@ export interface Member {
   Tags: { meshd_version?: string };
 }
 
-export interface Rates {
+/** Each is absent if it was not measured. */
+export interface Measurements {
+  /** Seconds per request or TCP turn. */
+  Mean?: number;
+  /** The share of a database's replies. */
+  ErrorReplies?: number;
+}
+
+export interface Rates extends Measurements {
   /** `Calls` and `Errors` are zero or absent if the leader is an older release; use callsOf() and errorsOf(). */
   Calls?: number;
   Errors?: number;
@@ -166,6 +174,8 @@ export interface Rates {
   P99: number;
   Sent: number;
   Received: number;
+  /** TCP turns per second. Absent if it is 0. */
+  Turns?: number;
   /** Not part of the response: the latest figures, which useCurrentTraffic() adds if there were calls. */
   recent?: Rates;
 }
@@ -192,7 +202,7 @@ export interface Traffic {
   Groups?: TrafficGroup[];
 }
 
-export interface TrafficGroup {
+export interface TrafficGroup extends Measurements {
   Name: string;
   Calls: number;
   Errors: number;
@@ -201,6 +211,8 @@ export interface TrafficGroup {
   Retried: number;
   Median: number;
   P99: number;
+  /** Seconds, by host or caller host. Absent if it was not measured. */
+  RoundTrip?: number;
   /** As in `Rates`. */
   recent?: TrafficGroup;
 }
@@ -212,6 +224,14 @@ export interface ProblemAction {
   Source?: string;
   Destination?: string;
   Change?: number;
+}
+
+/** A figure is absent if it was not measured. */
+export type HopFigures = Partial<Record<"Time" | "Errors" | "ErrorReplies" | "RoundTrip" | "Rate", number>>;
+
+export interface ProblemHop extends Pair {
+  Before: HopFigures;
+  Now: HopFigures;
 }
 
 export interface Problem {
@@ -232,6 +252,9 @@ export interface Problem {
   Rule?: string;
   /** `Service` denies a caller, and is not failing itself. */
   Denial?: boolean;
+  /** From the harmed caller to the cause. */
+  Path?: ProblemHop[];
+  Resource?: string;
   Silence?: { ID: string; Until: string; Why: string };
 }
 
@@ -450,7 +473,9 @@ export interface History {
 export interface Rollout {
   Nodes: number;
   Applied: number;
-  Behind: { Name: string }[];
+  Behind: { Name: string; Alive: boolean }[];
+  /** The version of the policy. Absent in a small cluster. */
+  Index?: number;
 }
 
 export interface Cluster {

@@ -196,7 +196,9 @@ export function Chart(props: Props) {
   const last = points.at(-1);
   const isCurrent = isLive && !point && last && max - last.time < 2 * traffic.StepSeconds;
   const current = spec.showsLatest && isCurrent ? valueOf(last.step) : undefined;
-  const isEmpty = points.every(({ step }) => valueOf(step) === undefined);
+  const isEmpty = points.every(
+    ({ step }) => !step || spec.lines.every(({ value }) => value(step) === undefined),
+  );
   return (
     <figure class="card chart">
       <figcaption>

@@ -3,12 +3,12 @@ import { useCurrentTraffic } from "../api/reads";
 import type { Traffic, TrafficGroup } from "../api/types";
 import { Choice } from "../components/controls";
 import { Card, Empty, Loaded, Notice } from "../components/layout";
-import { Table, numeric } from "../components/table";
+import { Table, numeric, type Column } from "../components/table";
 import { NodeLink, isConcrete } from "../components/text";
-import { NONE, callsOf, errorsOf, latency, number, percent } from "../format";
+import { NONE, callsOf, errorsOf, latency, number, percent, responseTime } from "../format";
 import { usePeriod } from "../period";
 import { hrefWith, useParams } from "../router";
-import { ErrorShare, HIGH_ERROR_RATE, errorsNowColumn } from "./rates";
+import { ErrorShare, HIGH_ERROR_RATE, errorRepliesColumn, errorsNowColumn, measuredColumn } from "./rates";
 
 export const DIMENSIONS: Record<string, string> = {
   instance: "Instance",
@@ -45,6 +45,21 @@ export function DimensionValue({ dimension, value }: { dimension: string; value:
 }
 
 const perSecond = (value: number) => (value ? `${number(value)}/s` : NONE);
+
+/** Only HTTP has quantiles, only some dimensions have a mean, and only hosts have a round trip. */
+function timeColumns(groups: TrafficGroup[], by: string): Column<TrafficGroup>[] {
+  const column = (title: string, key: "Mean" | "RoundTrip") =>
+    measuredColumn<TrafficGroup>(title, (row) => row[key], responseTime);
+  const quantiles = [
+    numeric<TrafficGroup>("Median", (row) => row.Median, latency, 82),
+    numeric<TrafficGroup>("p99", (row) => row.P99, latency, 86),
+  ];
+  return [
+    ...(/instance|host|path/.test(by) ? [column("Mean", "Mean")] : []),
+    ...(by.endsWith("host") ? [column("Round trip", "RoundTrip")] : []),
+    ...(groups.some((row) => row.P99) ? quantiles : []),
+  ];
+}
 
 /** Calls that fail before an instance is chosen are in no instance's or host's row. */
 function Unassigned({ traffic: { Total, Groups = [], Filtered } }: { traffic: Traffic }) {
@@ -104,9 +119,9 @@ export function Breakdown({ source, destination }: { source?: string; destinatio
               ...(Groups.some((row) => row.ClientErrors)
                 ? [numeric<TrafficGroup>("4xx", (row) => row.ClientErrors ?? 0, percent, 72)]
                 : []),
+              ...errorRepliesColumn(Groups, (row) => row),
               numeric("Retried", (row) => row.Retried, perSecond),
-              numeric("Median", (row) => row.Median, latency, 82),
-              numeric("p99", (row) => row.P99, latency, 86),
+              ...timeColumns(Groups, by),
             ]}
           />
         )}

@@ -3,12 +3,23 @@ import { useLayoutEffect, useMemo } from "preact/hooks";
 import { useProblems } from "../api/problems";
 import type { Result } from "../api/query";
 import { useHistory } from "../api/reads";
-import type { HistoryEntry, Traffic } from "../api/types";
+import type { HistoryEntry, Rates, Traffic } from "../api/types";
 import { Chart, type ChartSpec } from "../components/chart";
 import { Segments } from "../components/controls";
 import { Dialog, dialog } from "../components/dialog";
 import { Empty, Loaded, Notice } from "../components/layout";
-import { callsOf, errorsOf, latency, nameList, number, percent, plural, timeOfDay } from "../format";
+import {
+  callsOf,
+  errorsOf,
+  isTurns,
+  latency,
+  nameList,
+  number,
+  percent,
+  plural,
+  responseTime,
+  timeOfDay,
+} from "../format";
 import {
   DEFAULT_SINCE,
   PERIODS,
@@ -24,35 +35,56 @@ import {
 import { setParams, useParams } from "../router";
 import { Timeline } from "./timeline";
 
-const CHARTS: ChartSpec[] = [
-  {
-    title: "Traffic",
-    format: number,
-    idleMax: 1,
-    empty: "No calls",
-    lines: [
-      { value: callsOf, label: "calls/s", color: "accent" },
-      { value: (rates) => rates.Connections, label: "conn/s", color: "second" },
-    ],
-  },
-  {
-    title: "Error rate",
-    format: percent,
-    idleMax: 0.01,
-    empty: "No calls",
-    showsLatest: true,
-    lines: [{ value: errorsOf, label: "of calls", color: "bad" }],
-  },
-  {
-    title: "Latency",
-    format: latency,
-    idleMax: 0.01,
-    empty: "No HTTP or gRPC responses to measure",
-    lines: [
-      { value: (rates) => rates.P99 || undefined, label: "p99", color: "accent" },
-      { value: (rates) => rates.Median || undefined, label: "median", color: "second" },
-    ],
-  },
+type Line = ChartSpec["lines"][number];
+const CONNECTIONS: Line = { value: (rates) => rates.Connections, label: "conn/s", color: "second" };
+const FAILED_CALLS: Line = { value: errorsOf, label: "of calls", color: "bad" };
+
+const CALLS: ChartSpec = {
+  title: "Traffic",
+  format: number,
+  idleMax: 1,
+  empty: "No calls",
+  lines: [{ value: callsOf, label: "calls/s", color: "accent" }, CONNECTIONS],
+};
+const TURNS: ChartSpec = {
+  ...CALLS,
+  lines: [{ value: (rates) => rates.Turns ?? 0, label: "turns/s", color: "accent" }, CONNECTIONS],
+};
+const ERRORS: ChartSpec = {
+  title: "Error rate",
+  format: percent,
+  idleMax: 0.01,
+  empty: "No calls",
+  showsLatest: true,
+  lines: [FAILED_CALLS],
+};
+const ERROR_REPLIES: ChartSpec = {
+  ...ERRORS,
+  showsLatest: false,
+  lines: [FAILED_CALLS, { value: (rates) => rates.ErrorReplies, label: "of replies", color: "warn" }],
+};
+const LATENCY: ChartSpec = {
+  title: "Latency",
+  format: latency,
+  idleMax: 0.01,
+  empty: "Not measured",
+  lines: [
+    { value: (rates) => rates.P99 || undefined, label: "p99", color: "accent" },
+    { value: (rates) => rates.Median || undefined, label: "median", color: "second" },
+  ],
+};
+const RESPONSE_TIME: ChartSpec = {
+  ...LATENCY,
+  title: "Response time",
+  format: responseTime,
+  showsLatest: true,
+  lines: [{ value: (rates) => rates.Mean, label: "mean", color: "accent" }],
+};
+
+const chartsOf = (total: Rates) => [
+  isTurns(total) ? TURNS : CALLS,
+  !total.Requests && total.ErrorReplies !== undefined ? ERROR_REPLIES : ERRORS,
+  total.Requests ? LATENCY : RESPONSE_TIME,
 ];
 
 const PERIOD_NAMES = { "5m": "5 min", "15m": "15 min", "1h": "1 hour", "6h": "6 hours", "24h": "24 hours" };
@@ -176,7 +208,7 @@ export function TrafficCharts({ result, service }: { result: Result<Traffic>; se
                   "Rates may be too low, because some hosts' reports were missing or late."}
               </Notice>
               <div class="charts">
-                {CHARTS.map((spec) => (
+                {chartsOf(traffic.Total).map((spec) => (
                   <Chart
                     key={spec.title}
                     {...{ spec, traffic, range, markers }}

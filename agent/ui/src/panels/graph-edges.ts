@@ -2,7 +2,7 @@
 import { harmsPair, omitsCallers } from "../api/problems";
 import type { Flow, Pair, ProblemList, Rates, Summary, Traffic } from "../api/types";
 import { pairText, toneOf, type Tone } from "../components/text";
-import { callsOf, currentErrorsOf, errorsOf, isListener, plural, rate } from "../format";
+import { callsOf, currentErrorsOf, errorsOf, isListener, plural, rate, responseTime } from "../format";
 import { stillDenied } from "./flows";
 import { HIGH_ERROR_RATE, errorTone } from "./rates";
 
@@ -29,6 +29,18 @@ export const TONE_ORDER: Tone[] = ["bad", "warn", "neutral", "good"];
 
 export const worstTone = (tones: Tone[]) => TONE_ORDER.find((tone) => tones.includes(tone)) ?? "neutral";
 
+const SLOW = "slow";
+
+function withTime(text: string, rates?: Rates): string {
+  const mean = (rates?.recent ?? rates)?.Mean;
+  return mean === undefined ? text : `${text} · ${responseTime(mean)}`;
+}
+
+function errorReplies(rates?: Rates): string | undefined {
+  const share = (rates?.recent ?? rates)?.ErrorReplies ?? 0;
+  return share >= HIGH_ERROR_RATE ? `${Math.round(share * 100)}% error replies` : undefined;
+}
+
 export function describe({ denied, partlyDenied, rates, symptom, recovered, members }: Edge): [Tone, string] {
   if (members) {
     const failing = members.filter(isFailing);
@@ -40,9 +52,11 @@ export function describe({ denied, partlyDenied, rates, symptom, recovered, memb
   const share = (rates && currentErrorsOf(rates)) ?? 0;
   if (share >= HIGH_ERROR_RATE && !recovered) return [errorTone(share), `${Math.round(share * 100)}% errors`];
   // Rare errors skip some steps, but their problem remains.
-  if (symptom) return symptom;
+  if (symptom?.[1] === SLOW) return [symptom[0], withTime(SLOW, rates)];
+  if (symptom) return [symptom[0], errorReplies(rates) ?? symptom[1]];
   if (partlyDenied) return ["warn", "partly denied"];
-  return ["neutral", rates ? rate(rates) : "no rate"];
+  // Error replies alone are no fault: applications provoke some, such as violations of a unique key.
+  return ["neutral", errorReplies(rates) ?? (rates ? withTime(rate(rates), rates) : "no rate")];
 }
 
 export const isFailing = (edge: Edge): boolean => describe(edge)[0] !== "neutral";
@@ -60,7 +74,7 @@ export function worstEdgesFirst(edges: Edge[]): Edge[] {
 }
 
 export const volume = ({ rates, members = [] }: Edge): number =>
-  members.reduce((sum, each) => sum + volume(each), rates ? callsOf(rates) : 0);
+  members.reduce((sum, each) => sum + volume(each), rates ? Math.max(callsOf(rates), rates.Turns ?? 0) : 0);
 
 export const endsOf = (edges: Pair[]) => new Set(edges.flatMap((edge) => [edge.Source, edge.Destination]));
 
@@ -107,13 +121,14 @@ export function collectEdges(
     if (first) add(first, judgeFlows(ofPair, edges.get(pairText(first))?.rates?.recent));
   }
   for (const problem of problems?.Problems ?? []) {
-    const text = problem.Kind === "slow" ? "slow" : "failing calls";
+    const text = problem.Kind === "slow" ? SLOW : "failing calls";
     const harmed = omitsCallers(problem)
       ? [...edges.values()].filter((edge) => !edge.symptom && harmsPair(edge)(problem))
       : problem.Callers.flatMap(
           ({ Name, Via }) => edges.get(pairText({ Source: Name, Destination: Via })) ?? [],
         );
-    for (const edge of harmed) edge.symptom ??= [toneOf(problem.Severity), text];
+    const onPath = problem.Path?.flatMap((hop) => edges.get(pairText(hop)) ?? []) ?? [];
+    for (const edge of [...harmed, ...onPath]) edge.symptom ??= [toneOf(problem.Severity), text];
   }
   if (problems && !problems.Stale && !problems.Filtered && !problems.UnreportedNodes.length)
     for (const edge of edges.values())

@@ -38,7 +38,7 @@ function pointsBetween(a: Point, b: Point): Point[] {
 /** Picks a position that is clear of the labels in `taken`, if possible, and adds it to them. */
 export function placeLabel(positions: Point[], taken: Point[]): Point {
   const isClear = ({ x, y }: Point) =>
-    taken.every((other) => Math.abs(other.x - x) > 70 || Math.abs(other.y - y) > 26);
+    taken.every((other) => Math.abs(other.x - x) > 110 || Math.abs(other.y - y) > 26);
   const point = positions.find(isClear) ?? positions[0] ?? { x: 0, y: 0 };
   taken.push(point);
   return point;
@@ -51,7 +51,7 @@ function layered(links: Link[], nodeWidth: number): Placement {
     rankdir: "LR",
     nodesep: links.length > 20 ? 16 : 28,
     edgesep: links.length > 20 ? 12 : 32,
-    ranksep: 100,
+    ranksep: 140,
     marginx: 20,
     marginy: 28,
     width: 0,

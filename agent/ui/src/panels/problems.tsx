@@ -15,6 +15,7 @@ import { href } from "../router";
 import { DIMENSIONS, DimensionValue } from "./breakdown";
 import { requestProbe } from "./explanation";
 import { IntentionDialog } from "./intentions";
+import { ProblemPath } from "./problem-path";
 import { SilenceControl } from "./silence";
 import { UndoDialog, undoPermission } from "./timeline";
 
@@ -132,7 +133,7 @@ function Details({ problem }: { problem: Problem }) {
       <ServiceLink name={Name} />
       <span class="muted">
         {Via && Via !== Service && ` through ${Via}`}
-        {isSlow ? `: p99 ${latency(P99)}` : Errors > 0 && `: ${percent(Errors)} errors`}
+        {isSlow ? P99 > 0 && `: p99 ${latency(P99)}` : Errors > 0 && `: ${percent(Errors)} errors`}
       </span>
     </>
   ));
@@ -158,9 +159,10 @@ function Details({ problem }: { problem: Problem }) {
   const actions = Actions.map((action, i) => <Action key={i} action={action} problem={problem} />);
   return (
     <div class="details">
+      <ProblemPath problem={problem} />
       <Part title="What to do" items={actions} kind="actions" />
       <div class="parts">
-        <Part title="Where" items={(Service ?? Node) ? [place] : []} />
+        <Part title="Where" items={(Service ?? Node) && !problem.Path?.length ? [place] : []} />
         <Part title="Affected callers" items={callers} />
         <Part title="Just before it began" items={events} />
         <Part title={isSlow ? "Slow calls have in common" : "Failures have in common"} items={common} />

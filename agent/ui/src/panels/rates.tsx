@@ -2,12 +2,24 @@
 import type { ComponentChildren } from "preact";
 import { usePairProblem } from "../api/problems";
 import { useNodeQuery } from "../api/reads";
-import type { Pair, Rates, Tax } from "../api/types";
+import type { Measurements, Pair, Rates, Tax } from "../api/types";
 import { Icon } from "../components/icon";
 import { Card, Empty, Loaded } from "../components/layout";
 import { Table, numeric, type Column } from "../components/table";
 import { Facts, PairLinks, Status, pairText, toneOf, type Tone } from "../components/text";
-import { NONE, callsOf, count, currentErrorsOf, errorsOf, latency, percent, rate } from "../format";
+import {
+  NONE,
+  callsOf,
+  count,
+  currentErrorsOf,
+  errorsOf,
+  isActive,
+  isTurns,
+  latency,
+  percent,
+  rate,
+  responseTime,
+} from "../format";
 
 /** Error rates from this share up are highlighted. */
 export const HIGH_ERROR_RATE = 0.01;
@@ -37,6 +49,38 @@ export function errorsNowColumn<Row>(rows: Row[], shareOf: (row: Row) => number 
   return rows.some((row) => shareOf(row) !== undefined) ? [column] : [];
 }
 
+export const Measured = ({ value, format }: { value?: number; format: (value: number) => string }) =>
+  value === undefined ? <span class="muted">Not measured</span> : <>{format(value)}</>;
+
+/** `applies` is false for a row that has nothing to measure. */
+export function measuredColumn<Row>(
+  title: string,
+  value: (row: Row) => number | undefined,
+  format: (value: number) => string,
+  applies: (row: Row) => boolean = () => true,
+): Column<Row> {
+  return {
+    title,
+    width: 108,
+    right: true,
+    value: (row) => value(row) ?? -1,
+    cell: (row) =>
+      value(row) !== undefined || applies(row) ? <Measured value={value(row)} format={format} /> : NONE,
+  };
+}
+
+/** Omitted unless a row has them, because only Redis and PostgreSQL do. */
+export function errorRepliesColumn<Row>(
+  rows: Row[],
+  of: (row: Row) => Measurements | undefined,
+  applies?: (row: Row) => boolean,
+): Column<Row>[] {
+  const share = (row: Row) => of(row)?.ErrorReplies;
+  return rows.some((row) => share(row) !== undefined)
+    ? [measuredColumn("Error replies", share, percent, applies)]
+    : [];
+}
+
 /** Moves the rows with many errors to the top, and keeps the order of the others. */
 export function failingFirst<Row extends Rates>(rows: Row[]): Row[] {
   function errors(rates: Rates) {
@@ -46,7 +90,7 @@ export function failingFirst<Row extends Rates>(rows: Row[]): Row[] {
   return rows.toSorted((a, b) => errors(b) - errors(a));
 }
 
-/** With `rows` from useCurrentTraffic(), there is also a column for the latest errors. */
+/** With `rows`, there are also columns for error replies and, after useCurrentTraffic(), the latest errors. */
 export function rateColumns<Row>(ratesOf: (row: Row) => Rates | undefined, rows: Row[] = []): Column<Row>[] {
   const column = (
     title: string,
@@ -66,8 +110,12 @@ export function rateColumns<Row>(ratesOf: (row: Row) => Rates | undefined, rows:
       return rates ? cell(rates) : NONE;
     },
   });
+  const where = (test: (rates: Rates) => boolean) => (row: Row) => {
+    const rates = ratesOf(row);
+    return !!rates && test(rates);
+  };
   return [
-    column("Rate", 100, callsOf, rate),
+    column("Rate", 100, (r) => (isTurns(r) ? (r.Turns ?? 0) : callsOf(r)), rate),
     column(
       "Errors",
       92,
@@ -78,6 +126,17 @@ export function rateColumns<Row>(ratesOf: (row: Row) => Rates | undefined, rows:
       const recent = ratesOf(row)?.recent;
       return recent && errorsOf(recent);
     }),
+    ...errorRepliesColumn(
+      rows,
+      ratesOf,
+      where((r) => !r.Requests && isActive(r)),
+    ),
+    measuredColumn(
+      "Mean",
+      (row) => ratesOf(row)?.Mean,
+      responseTime,
+      where((r) => isActive(r) || r.Sent > 0),
+    ),
     column(
       "Median",
       82,

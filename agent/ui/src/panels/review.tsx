@@ -3,15 +3,16 @@ import { useEffect, useState } from "preact/hooks";
 import { asApiError, json, sendPlanned, token } from "../api/client";
 import { link } from "../api/live";
 import { useAction, type Result } from "../api/query";
-import { useHistory, useRollout } from "../api/reads";
-import type { Entry, PlannedRequest, Preview, PreviewRequest, Rollout } from "../api/types";
+import { useHistory } from "../api/reads";
+import { useRollout, type RolloutResult } from "../api/rollout";
+import type { Entry, PlannedRequest, Preview, PreviewRequest } from "../api/types";
 import { Editor, WriteButton } from "../components/controls";
 import { Dialog, DialogButtons, dialog } from "../components/dialog";
 import { useDraftGuard } from "../components/draft";
 import { Card, Empty, Loaded, Notice } from "../components/layout";
 import { Table } from "../components/table";
 import { Diff, Status, pairText } from "../components/text";
-import { count, plural } from "../format";
+import { count, plural, timeOfDay } from "../format";
 import { useStore } from "../store";
 import { requestText } from "./flows";
 import { ProtectionLoss } from "./protection-state";
@@ -242,19 +243,27 @@ export function YamlDialog(props: { title: string; initial: string; loaded?: Ent
   );
 }
 
-export function RolloutNotice({ rollout }: { rollout: Rollout }) {
+export function RolloutNotice({ result }: { result: RolloutResult }) {
+  const { data: rollout, time = 0, checkAgain } = result;
+  if (!rollout) return null;
   const behind = rollout.Behind.map((node) => node.Name);
   return (
     <Notice tone={behind.length ? "warn" : "good"}>
-      The current policy is in effect on {count(rollout.Applied)} of {plural(rollout.Nodes, "node")}.
+      {checkAgain ? `At ${timeOfDay(time)}, the policy was` : "The current policy is"} in effect on{" "}
+      {count(rollout.Applied)} of {plural(rollout.Nodes, "node")}.
       {behind.length > 0 &&
-        ` Waiting for ${behind.slice(0, 10).join(", ")}${behind.length > 10 ? " and others" : ""}.`}
+        ` Waiting for ${behind.slice(0, 10).join(", ")}${behind.length > 10 ? " and others" : ""}.`}{" "}
+      {checkAgain && (
+        <button type="button" class="link" onClick={checkAgain}>
+          Check again
+        </button>
+      )}
     </Notice>
   );
 }
 
 function SavedDialog({ changes }: { changes: Entry[] }) {
-  const rollout = useRollout(1).data;
+  const rollout = useRollout(1);
   const recent = useHistory({ undoable: true, since: "10m" }).data?.Entries;
   const entries = changes.flatMap(
     (change) =>
@@ -265,7 +274,7 @@ function SavedDialog({ changes }: { changes: Entry[] }) {
   );
   return (
     <Dialog title="Saved">
-      {rollout ? <RolloutNotice rollout={rollout} /> : <p>The servers have stored the change.</p>}
+      {rollout.data ? <RolloutNotice result={rollout} /> : <p>The servers have stored the change.</p>}
       {entries.length > 0 && (
         <div class="card">
           <Timeline entries={entries} />

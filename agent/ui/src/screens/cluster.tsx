@@ -1,4 +1,5 @@
-import { useAuthority, useAutopilot, useCertificates, useOperator, useRollout } from "../api/reads";
+import { useAuthority, useAutopilot, useCertificates, useOperator } from "../api/reads";
+import { useRollout } from "../api/rollout";
 import type { Cluster, Migration } from "../api/types";
 import { Filter, Tabs } from "../components/controls";
 import { Card, Empty, Loaded, Notice, Page } from "../components/layout";
@@ -50,10 +51,17 @@ function Raft() {
           )}
         </Loaded>
       </Card>
-      <Card title="Policy rollout">
-        <Loaded result={useRollout()}>{(rollout) => <RolloutNotice rollout={rollout} />}</Loaded>
-      </Card>
+      <PolicyRollout />
     </>
+  );
+}
+
+function PolicyRollout() {
+  const rollout = useRollout();
+  return (
+    <Card title="Policy rollout">
+      <Loaded result={rollout}>{() => <RolloutNotice result={rollout} />}</Loaded>
+    </Card>
   );
 }
 

@@ -6,7 +6,18 @@ import { Filter } from "../components/controls";
 import { Icon } from "../components/icon";
 import { Card, Empty, Loaded, NoMatches, Notice, Page } from "../components/layout";
 import { Facts, HealthBar, ServiceLink, Status, isConcrete, pairText } from "../components/text";
-import { currentErrorsOf, errorsOf, latency, meshctl, nameList, plural, rate, search } from "../format";
+import {
+  currentErrorsOf,
+  errorsOf,
+  latency,
+  meshctl,
+  nameList,
+  percent,
+  plural,
+  rate,
+  responseTime,
+  search,
+} from "../format";
 import { Breakdown } from "../panels/breakdown";
 import { serviceState } from "../panels/catalog";
 import { NoTraffic, Period } from "../panels/charts";
@@ -30,7 +41,7 @@ import {
 } from "../panels/graph-edges";
 import { CallList } from "../panels/graph-list";
 import { RelatedProblems } from "../panels/problems";
-import { ErrorShare } from "../panels/rates";
+import { ErrorShare, Measured } from "../panels/rates";
 import { usePeriod } from "../period";
 import { href, hrefWith, setParams, useParams } from "../router";
 import { phone, useStore } from "../store";
@@ -50,7 +61,11 @@ const RateFacts = ({ rates }: { rates?: Rates }) =>
         [rates.recent ? "In period" : "Errors"]: (
           <ErrorShare share={errorsOf(rates)} current={currentErrorsOf(rates)} />
         ),
-        p99: latency(rates.P99),
+        "Error replies": rates.Requests ? undefined : (
+          <Measured value={(rates.recent ?? rates).ErrorReplies} format={percent} />
+        ),
+        "Response time": <Measured value={(rates.recent ?? rates).Mean} format={responseTime} />,
+        p99: rates.Requests ? latency(rates.P99) : undefined,
       }}
     />
   ) : null;

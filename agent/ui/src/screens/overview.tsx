@@ -9,15 +9,15 @@ import {
   useCurrentTraffic,
   useFlows,
   useHistory,
-  useRollout,
   useSummary,
 } from "../api/reads";
+import { useRollout, type RolloutResult } from "../api/rollout";
 import type { Authority, Autopilot, Certificates, Counts, Rates, Rollout } from "../api/types";
 import { Icon } from "../components/icon";
 import { Card, Empty, Loaded, Page } from "../components/layout";
 import { Table } from "../components/table";
 import { Ago, PairLinks, ServiceLink, Status, pairText, toneOf, type Tone } from "../components/text";
-import { NONE, SEVERITY, count, plural, span, worstFirst } from "../format";
+import { NONE, SEVERITY, count, plural, span, worstFirst, timeOfDay } from "../format";
 import { CanaryNotices } from "../panels/canary";
 import { Period, TrafficCharts } from "../panels/charts";
 import { Checks } from "../panels/findings";
@@ -112,11 +112,15 @@ function withGateways(mesh: Reading, { data, error }: Result<GatewayCertificate[
   return [gatewayTone, seconds > 0 ? span(seconds) : NONE, `Gateway: ${state}`];
 }
 
-const readRollout = ({ Applied, Nodes }: Rollout): Reading => [
-  Applied < Nodes ? "warn" : "good",
-  `${count(Applied)} of ${count(Nodes)}`,
-  Applied < Nodes ? `${plural(Nodes - Applied, "node")} behind` : "All nodes current",
-];
+function readRollout({ Applied, Nodes }: Rollout, { time = 0, checkAgain }: RolloutResult): Reading {
+  const state = Applied < Nodes ? `${plural(Nodes - Applied, "node")} behind` : "All nodes current";
+  const value = `${count(Applied)} of ${count(Nodes)}`;
+  return [
+    Applied < Nodes ? "warn" : "good",
+    value,
+    checkAgain ? `${state} at ${timeOfDay(time).slice(0, 5)}` : state,
+  ];
+}
 
 const shownOf = (total = 0) => total > ITEMS_SHOWN && `${ITEMS_SHOWN} of ${count(total)}`;
 
@@ -162,6 +166,7 @@ export function OverviewScreen() {
   const summary = useSummary();
   const traffic = useCurrentTraffic(params);
   const authority = useAuthority().data;
+  const rollout = useRollout();
   const gatewayCertificates = useGatewayCertificates();
   const top = failingFirst(traffic.data?.Services ?? []).slice(0, ITEMS_SHOWN);
   return (
@@ -188,7 +193,12 @@ export function OverviewScreen() {
           read={(data) => readHealth(data.Nodes)}
         />
         <Tile title="Server quorum" to={href("cluster")} result={useAutopilot()} read={readQuorum} />
-        <Tile title="Policy rollout" to={href("cluster")} result={useRollout()} read={readRollout} />
+        <Tile
+          title="Policy rollout"
+          to={href("cluster")}
+          result={rollout}
+          read={(data) => readRollout(data, rollout)}
+        />
         <Tile
           title="Next certificate expiry"
           to={href("cluster", { tab: "certificates" })}
@@ -211,7 +221,9 @@ export function OverviewScreen() {
                 rowKey={(row) => row.Destination}
                 columns={[
                   { title: "Service", cell: (row) => <ServiceLink name={row.Destination} /> },
-                  ...rateColumns((row: Rates) => row, top).filter((column) => column.title !== "Median"),
+                  ...rateColumns((row: Rates) => row, top).filter(
+                    (column) => !["Median", "p99", "Error replies"].includes(column.title),
+                  ),
                 ]}
               />
             </Card>

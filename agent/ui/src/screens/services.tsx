@@ -116,8 +116,10 @@ export function ServicesScreen() {
                 protectionColumn,
                 ...(Services.some((row) => row.Problem) ? [problemColumn] : []),
                 ...(Services.some((row) => row.Tags.length) ? [tagsColumn] : []),
-                ...rateColumns((row: Counts) => rates.get(row.Name)).filter(
-                  (column) => column.title !== "Median",
+                ...rateColumns((row: Counts) => rates.get(row.Name), Services).filter(
+                  // The problem column takes the room of the lesser figures.
+                  ({ title }) =>
+                    title !== "Median" && !(Services.some((row) => row.Problem) && /p99|replies/.test(title)),
                 ),
               ]}
             />
