@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "cli/output.h"
+#include "model/problems/problem_names.h"
 
 namespace mesh::cli {
 namespace {
@@ -71,7 +72,7 @@ std::vector<std::string> problem_path_lines(const model::Problem& problem) {
 
 std::string problem_place_text(const model::Problem& problem) {
   if (problem.path.empty() && problem.resource.empty()) return {};
-  std::string text = problem.service;
+  std::string text = problem.rule->infrastructure ? "" : problem.service;
   if (!problem.node.empty()) text += (text.empty() ? "node " : " on node ") + problem.node;
   if (!problem.resource.empty() && !text.empty()) text += fmt::format(" (resource: {})", problem.resource);
   return printable(text);

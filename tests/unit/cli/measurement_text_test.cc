@@ -30,6 +30,8 @@ TEST_CASE("a path has each hop's figures before and now, and says what was not m
             "orders -> db:   time 1.0 s (was 4 ms), error replies 100% (was 0%), round trip not measured "
             "(was 0.2 ms), rate 4.0/s (was 40/s)");
   EXPECT_EQ(problem_place_text(problem), "db on node host-c (resource: cpu-quota)");
+  problem.rule = model::ProblemRule(std::string_view("host"));
+  EXPECT_EQ(problem_place_text(problem), "node host-c (resource: cpu-quota)");
   EXPECT_EQ(problem_place_text({.service = "db"}), "");
 }
 

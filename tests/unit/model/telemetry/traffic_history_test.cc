@@ -56,6 +56,29 @@ TEST_CASE("a group has its share of 4xx responses, which puts it before a busier
   EXPECT_EQ(history.groups[1].client_errors, 0);
 }
 
+TEST_CASE("a host with only pooled connections is a group, which has just the figures that were measured") {
+  TrafficStep step = step_at(seconds(0));
+  const auto host = static_cast<std::uint32_t>(TrafficDimension::Host);
+  step.pairs[0].slices = {{host, "pooled"}, {host, "released", 5}, {host, "idle"}};
+  for (const auto& [which, count] :
+       std::map<SliceCount, std::uint64_t>{{SliceCount::Timed, 4},
+                                           {SliceCount::Micros, 2'000'000},
+                                           {SliceCount::RoundTrips, 2},
+                                           {SliceCount::RoundTripMicros, 500'000},
+                                           {SliceCount::Replies, 4},
+                                           {SliceCount::ErrorReplies, 3}})
+    add_slice_count(step.pairs[0].slices[0], which, count);
+  add_slice_count(step.pairs[0].slices[2], SliceCount::Segments, 1);
+  TrafficAggregator aggregator({.by = "host"}, {}, {kStart, kStart + kTrafficStep, kTrafficStep});
+  aggregator.add(step);
+  const TrafficHistory history = aggregator.finish();
+  REQUIRE_EQ(history.groups.size(), 2);
+  const TrafficGroup& pooled = history.groups[0];
+  EXPECT((pooled.mean == 0.5 && pooled.round_trip == 0.25 && pooled.error_replies == 0.75));
+  const TrafficGroup& released = history.groups[1];
+  EXPECT((!released.mean && !released.round_trip && !released.error_replies));
+}
+
 TEST_CASE("traffic groups hide unreadable nodes and the details of hidden endpoints") {
   const TrafficHistory instances = grouped("instance", reader_of("api"));
   REQUIRE_EQ(instances.groups.size(), 2);
