@@ -7,9 +7,11 @@
 namespace mesh::daemon {
 namespace {
 
+constexpr std::size_t kScrapeConnectionsMax = 64;
+constexpr std::size_t kScrapeConnectionsPerClientMax = 8;
 constexpr net::HttpServerLimits kScrapeLimits{.body_bytes_max = 1024,
-                                              .connections_max = 64,
-                                              .connections_per_client_max = 8,
+                                              .connections_max = kScrapeConnectionsMax,
+                                              .connections_per_client_max = kScrapeConnectionsPerClientMax,
                                               .gzip_bytes_min = 4096,
                                               .nosniff = true};
 

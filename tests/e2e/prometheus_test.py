@@ -42,7 +42,8 @@ class CentralPrometheus:
     def wait_for_alert(self, name, summary):
         """A pending alert counts. monitoring_test.py checks when each one fires."""
         def summaries():
-            return [alert["annotations"]["summary"] for alert in self.api.json("/api/v1/alerts")["data"]["alerts"]
+            return [alert["annotations"]["summary"]
+                    for alert in self.api.json("/api/v1/alerts")["data"]["alerts"]
                     if alert["labels"]["alertname"] == name]
         try:
             wait_until(f"the alert {name}", lambda: summary in summaries(), 50, 0.5)
@@ -51,14 +52,15 @@ class CentralPrometheus:
 
     def every_host_is_discovered_and_scraped(self):
         for host in self.hosts:
-            host.add_service_file("metrics", example("metrics.yaml").replace("10.0.0.9", self.monitor.host.address))
+            host.add_service_file("metrics",
+                                  example("metrics.yaml").replace("10.0.0.9", self.monitor.host.address))
         self.agent.add_service_file("db", "services: [{name: db, port: 5432, checks: [{ttl: 1h}]}]")
         self.server.be_first()
         self.monitor.enter(self.server)
         path = self.monitor.host.path("prometheus.yml")
+        text = example("prometheus.yml").replace("/usr/share/meshd/monitoring/meshd.rules.yaml", RULES)
         with open(path, "w") as out:
-            out.write(FAST + example("prometheus.yml").replace("/usr/share/meshd/monitoring/meshd.rules.yaml", RULES)
-                      .replace("refresh_interval: 30s", "refresh_interval: 1s"))
+            out.write(FAST + text.replace("refresh_interval: 30s", "refresh_interval: 1s"))
         self.monitor.host.run(["ip", "route", "del", "default"])
         self.monitor.host.start(["prometheus", f"--config.file={path}", f"--web.listen-address={LISTEN}",
                                  f"--storage.tsdb.path={self.monitor.host.path('tsdb')}"], "prometheus")
@@ -66,7 +68,8 @@ class CentralPrometheus:
         self.wait_for_targets({self.server.name: 1, self.monitor.name: 1})
         self.agent.enter(self.server)
         self.wait_for_targets({host.name: 1 for host in self.hosts})
-        names = [row["metric"]["node"] for row in self.query('meshd_raft_server_info{role="server",peer="1"} == 1')]
+        names = [row["metric"]["node"]
+                 for row in self.query('meshd_raft_server_info{role="server",peer="1"} == 1')]
         expect(names == [self.server.name], names)
 
     def the_port_serves_only_metrics_and_only_to_the_scraper(self):
@@ -95,23 +98,28 @@ class CentralPrometheus:
         expect(not alerts, alerts)
         self.agent.daemon.stop(signal.SIGTERM, 40)
         wait_until("the target is marked as stopped", lambda: [self.agent.name] == [
-            labels["instance"] for labels in self.discovered() if labels["__meta_meshd_stopped"] == "true"], 40)
+            labels["instance"] for labels in self.discovered() if labels["__meta_meshd_stopped"] == "true"
+        ], 40)
         self.server.daemon.stop(signal.SIGTERM, 40)
-        wait_until("MeshNoLeader fires", lambda: self.query('ALERTS{alertname="MeshNoLeader",alertstate="firing"}'), 90, 1)
+        wait_until("MeshNoLeader fires",
+                   lambda: self.query('ALERTS{alertname="MeshNoLeader",alertstate="firing"}'), 90, 1)
         self.wait_for_targets({self.server.name: 0, self.monitor.name: 1, self.agent.name: 0})
         self.wait_for_alert("MeshAgentDown", f"{self.agent.name}: the agent does not respond")
 
     def a_removed_host_is_no_longer_a_target(self):
         self.server.start_daemon("server")
-        wait_until("a leader", lambda: self.server.ctl_json("cluster", "status")["Leader"], 30, tolerate=(Failed,))
+        wait_until("a leader", lambda: self.server.ctl_json("cluster", "status")["Leader"], 30,
+                   tolerate=(Failed,))
         self.server.http.call("DELETE", f"/v1/mesh/members/{self.agent.name}")
         wait_until("two targets", lambda: {labels["instance"] for labels in self.discovered()} == {
             self.server.name, self.monitor.name}, 40)
 
     def steps(self):
-        return [self.every_host_is_discovered_and_scraped, self.the_port_serves_only_metrics_and_only_to_the_scraper,
+        return [self.every_host_is_discovered_and_scraped,
+                self.the_port_serves_only_metrics_and_only_to_the_scraper,
                 self.the_dashboard_has_valid_queries, self.an_alert_names_the_service,
-                self.alerts_report_a_stopped_agent_and_the_loss_of_all_servers, self.a_removed_host_is_no_longer_a_target]
+                self.alerts_report_a_stopped_agent_and_the_loss_of_all_servers,
+                self.a_removed_host_is_no_longer_a_target]
 
 
 if __name__ == "__main__":

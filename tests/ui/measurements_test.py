@@ -15,11 +15,14 @@ from harness import Daemon, Steps, expect, wait_until
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "incidents"))
 from tiers import Tiers, running_tiers  # noqa: E402
 
-STOPS = "return [...document.querySelectorAll('.path .stop')].map((each) => each.innerText.replace(/\\s+/g, ' '))"
+STOPS = r"""
+return [...document.querySelectorAll('.path .stop')].map((each) => each.innerText.replace(/\s+/g, ' '));
+"""
 OVERFLOWS = """
 const path = document.querySelector('.path');
 const boxes = [...path.querySelectorAll('.stop, dt, dd')].map((each) => each.getBoundingClientRect());
-const overlap = (a, b) => a !== b && a.left < b.right - 1 && b.left < a.right - 1 && a.top < b.bottom - 1 && b.top < a.bottom - 1;
+const overlap = (a, b) => a !== b && a.left < b.right - 1 && b.left < a.right - 1
+  && a.top < b.bottom - 1 && b.top < a.bottom - 1;
 return path.scrollWidth > path.clientWidth || document.documentElement.scrollWidth > innerWidth
   || boxes.some((a) => boxes.some((b) => overlap(a, b)));
 """
@@ -42,12 +45,15 @@ HEALTHY_SECONDS = 90
 class WithRedis(Tiers):
     def extend(self):
         """A real Redis, with one pooled client whose every command gets an error reply."""
-        self.on["b"].host.start(["redis-server", "--bind", "127.0.0.1", "--save", "", "--loglevel", "warning"], "redis")
+        self.on["b"].host.start(["redis-server", "--bind", "127.0.0.1", "--save", "", "--loglevel",
+                                 "warning"], "redis")
         self.on["b"].http.put("/v1/agent/service/register", {"Name": "sessions", "Port": 6379})
         self.set_intention(f"node/{self.server.name}", "sessions", "allow")
         client = ["redis-cli", "-h", "sessions.mesh"]
-        wait_until("Redis responds", lambda: "OK" in self.server.host.run([*client, "set", "n", "x"], check=False)[1], 30)
-        self.server.host.start(["sh", "-c", 'exec "$@" >/dev/null', "-", *client, "-r", "-1", "-i", "0.2", "incr", "n"], "client")
+        wait_until("Redis responds",
+                   lambda: "OK" in self.server.host.run([*client, "set", "n", "x"], check=False)[1], 30)
+        self.server.host.start(["sh", "-c", 'exec "$@" >/dev/null', "-", *client, "-r", "-1", "-i", "0.2",
+                                "incr", "n"], "client")
 
 
 def rows_of(mesh, *words):
@@ -68,12 +74,14 @@ def capture(page, name):
 
 
 def meshctl_shows_the_figures_of_a_database(mesh, page):
-    wait_until("a healthy past", lambda: len(mesh.api.json("/v1/mesh/traffic/history", source="client")["Series"])
+    wait_until("a healthy past",
+               lambda: len(mesh.api.json("/v1/mesh/traffic/history", source="client")["Series"])
                > HEALTHY_SECONDS / 10, 2 * HEALTHY_SECONDS, 2)
     for words in (("top", "--for", "3s"), ("top", "--all", "--for", "30s"), ("traffic", "--since", "30s")):
         rows = {row["DESTINATION"]: row for row in rows_of(mesh, *words) if "DESTINATION" in row}
         redis = rows["sessions"]
-        expect(redis["MEAN"].endswith("ms") and float(redis["TURNS/S"]) > 0 and redis["ERROR-REPLIES"] == "100.0%", redis)
+        expect(redis["MEAN"].endswith("ms") and float(redis["TURNS/S"]) > 0
+               and redis["ERROR-REPLIES"] == "100.0%", redis)
         expect(rows["web"]["MEAN"].endswith("ms") and rows["web"]["ERROR-REPLIES"] == "n/a", rows["web"])
     host = rows_of(mesh, "traffic", "sessions", "--by", "host", "--since", "30s")[0]
     expect(host["HOST"] == mesh.on["b"].name and host["ROUND-TRIP"].endswith("ms"), host)
@@ -82,11 +90,13 @@ def meshctl_shows_the_figures_of_a_database(mesh, page):
 
 
 def the_ui_shows_the_figures_of_a_database(mesh, page):
-    page.open("services/sessions?by=host&since=5m", "Response time over", "of replies", "turns/s", "Round trip")
+    page.open("services/sessions?by=host&since=5m", "Response time over", "of replies", "turns/s",
+              "Round trip")
     capture(page, "service")
     page.open("services", "Error replies", "100%")
     capture(page, "services")
-    page.open("graph?selected=orders → postgres", "turns/s ·", "% error replies", "Error replies Not measured")
+    page.open("graph?selected=orders → postgres", "turns/s ·", "% error replies",
+              "Error replies Not measured")
     expect(re.search(r"Response time [\d.]+ .?s", page.text()), page.text())
     capture(page, "graph")
 
@@ -97,8 +107,8 @@ def a_slow_database_has_a_path(mesh, page):
         problem.get("Service") == "postgres" and len(problem.get("Path", [])) == 3
         for problem in mesh.problems()["Problems"][:1]), 120, 1)
     text = mesh.shell("meshctl problems", 30)[1]
-    expect(re.search(r"Path +client -> web: .*\n +web -> orders: .*\n +orders -> postgres: time \d.* \(was .*\n"
-                     r" +Where +postgres", text), text)
+    expect(re.search(r"Path +client -> web: .*\n +web -> orders: .*\n"
+                     r" +orders -> postgres: time \d.* \(was .*\n +Where +postgres", text), text)
     page.open("overview", "Path from the caller to the cause")
     stops = page.run(STOPS)
     expect(stops[:3] == ["client", "web", "orders"] and stops[3].startswith("Cause: postgres"), stops)
@@ -124,8 +134,9 @@ def a_path_marks_hosts_resources_and_missing_figures(mesh, page):
     names = ["client", "web", MARKUP, "orders", "pay", "db"]
     figures = {"Time": 0.01, "ErrorReplies": 0}, {"Time": 1.3, "Errors": 0.1, "ErrorReplies": 0.4}
     for count in (5, 4):
-        page.run(EDIT_PROBLEM, {"Rule": "resource", "Service": "db", "Node": "host-d", "Resource": "cpu-quota",
-                                "Path": [hop(*pair, *figures) for pair in itertools.pairwise(names)][-count:]})
+        hops = [hop(*pair, *figures) for pair in itertools.pairwise(names)][-count:]
+        page.run(EDIT_PROBLEM, {"Rule": "resource", "Service": "db", "Node": "host-d",
+                                "Resource": "cpu-quota", "Path": hops})
         page.wait("drawing the hops", lambda: page.count(".hop") == count)
         page.see(MARKUP, "Cause: db on node host-d CPU quota reached", "Errors 10% not measured before")
         expect(not page.count(".path img"), "a name became markup")
