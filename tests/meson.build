@@ -214,8 +214,8 @@ e2e_tests = {
   'warm_connections': {'needs': needs_bpf + ['has:nft'], 'full': true, 'timeout': 300},
   'watch_lock': {'full': true},
 }
-foreach group : ['applications', 'files', 'firewall', 'gateways', 'hosts', 'membership', 'network', 'policy', 'servers',
-                 'steering', 'tokens']
+foreach group : ['applications', 'files', 'firewall', 'gateways', 'hosts', 'membership', 'network', 'policy', 'resources',
+                 'servers', 'steering', 'tokens']
   e2e_tests += {'faults_' + group: {'script': 'faults', 'args': [build_root, group], 'needs': needs_bpf + ['[http]', '[programs]'],
     'full': group not in ['applications', 'policy']}}
 endforeach

@@ -7,7 +7,7 @@
 import functools
 import sys
 
-from faults import applications, files, gateways, membership, network, policy  # noqa: F401 (register cases)
+from faults import applications, files, gateways, membership, network, policy, resources  # noqa: F401 (cases)
 from faults.lab import CASES, Lab
 from mesh import run_steps
 

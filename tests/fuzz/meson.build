@@ -30,6 +30,7 @@ fuzz_targets = {
   'json': [model],
   'json_schema': [model],
   'jwt': [agent_proxy, nettle, dependency('hogweed')],
+  'kernel_files': [agent],
   'kubernetes': [kubernetes_core],
   'log_record': [storage, sim_disk],
   'login_cookies': [agent_proxy],

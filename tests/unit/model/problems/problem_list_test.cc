@@ -1,5 +1,7 @@
 #include "model/problems/problem_list.h"
 
+#include <cmath>
+
 #include "model/catalog/health_summary.h"
 #include "model/problems/problem_names.h"
 #include "model/telemetry/checks.h"
@@ -76,6 +78,24 @@ TEST_CASE("a problem makes the summary's services and its node unhealthy, and so
   EXPECT(summary.services[2].problem.empty());
   EXPECT(summary.nodes[0].name == "b");
   EXPECT(summary.nodes[0].status == CheckStatus::Critical);
+}
+
+TEST_CASE(
+    "a report of many resources keeps the host's, fits released servers, and rules out nothing it drops") {
+  const std::uint32_t cpu = resource_bit(Resource::Cpu);
+  const ResourceShift shift{0, 0.1, 0.7, hours(2), {}, ""};
+  HostReport report{.enabled = true, .uptime = hours(1)};
+  for (int i = 0; i < 600; ++i) report.resources.push_back({fmt::format("{:0>90}", i), cpu, {shift}});
+  report.resources.push_back({"", cpu, {shift, {40, 0, 1, {}, {}, ""}, {5, 0, std::nan(""), {}, {}, ""}}});
+  sanitize(report);
+  EXPECT_LT(encode(report).size(), kResourceReportBytesMax);
+  EXPECT(report.resources[0] == ResourceReport{"", cpu, {{0, 0.1, 0.7, hours(1), {}, ""}}});
+  EXPECT_EQ(report.resources[kResourceShiftsMax - 1].shifts.size(), 1U);
+  EXPECT(report.resources[kResourceShiftsMax].shifts.empty());
+  EXPECT_EQ(report.resources[kResourceShiftsMax].measured, 0U);
+  report.enabled = false;
+  sanitize(report);
+  EXPECT(report.resources.empty());
 }
 
 }  // namespace mesh::model::problem_list_test

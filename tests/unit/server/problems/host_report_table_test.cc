@@ -57,6 +57,26 @@ TEST_CASE("a live host is unreported until it reaches the leader, and once it fa
   EXPECT(cluster.unreported(kNow + hours(1)).empty());
 }
 
+TEST_CASE("a host's resources are known while it reports them, and need no evaluation") {
+  Cluster cluster(model::kCommandLevel);
+  const model::Member member = *cluster.state().member(cluster.id.text());
+  const model::HostReport report{.enabled = true, .uptime = hours(1), .resources = {{"web", 3, {}}}};
+  const auto known = [&](WallTime now) { return cluster.hosts.read(cluster.state(), now).resources; };
+  cluster.report(kNow);
+  EXPECT(!cluster.hosts.add(member, report, kNow));
+  REQUIRE(known(kNow).contains("a"));
+  EXPECT(*known(kNow).find("a") == model::HostResources{kNow, report.resources});
+  EXPECT(known(kNow + kHostSilenceMax + seconds(1)).empty());
+  cluster.report(kNow + seconds(1));  // after a downgrade
+  EXPECT(known(kNow + seconds(1)).empty());
+
+  model::Member successor = member;
+  successor.node_id = model::NodeId("00000002-0000-4000-8000-000000000000");
+  cluster.hosts.add(successor, report, kNow + hours(1));
+  cluster.hosts.forget_stale(kNow + hours(1));
+  EXPECT(known(kNow + hours(1)).contains("a"));
+}
+
 TEST_CASE("a host's report needs no evaluation if it repeats that all is well") {
   Cluster cluster(model::kCommandLevel);
   const auto changes = [&cluster](Duration after) { return cluster.report(kNow + after, hours(1) + after); };
