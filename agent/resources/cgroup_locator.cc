@@ -54,23 +54,23 @@ bool is_dedicated_cgroup(std::string_view path, std::string_view agent_cgroup) {
 }
 
 bool CgroupLocator::update(const WatchedInstance& instance, CgroupLocation& location) {
+  if (location.unit != instance.unit || location.cgroup != instance.cgroup)
+    location = {.unit = instance.unit, .cgroup = instance.cgroup};
   const std::uint64_t before = location.id;
   location.id = location.path.empty() ? 0 : files_.id(location.path);
   const bool replaced = before != 0 && before != location.id;
   const std::uint64_t listener = instance.listener_cgroup;
-  if (listener != 0 && std::exchange(location.listener_cgroup, listener) != listener &&
-      listener != location.id) {
-    // A socket can outlive its cgroup, and then says nothing about where the application runs.
-    if (const net::Cgroup* cgroup = tree().find(listener))
-      move_to(location, cgroup->path);
-    else if (listener == files_.id(""))
-      move_to(location, "");
-    location.next_search = now_;
-  }
-  if (location.id == 0 && now_ >= location.next_search) {
-    location.next_search = now_ + kCgroupSearchInterval;
+  const bool is_new = listener != 0 && std::exchange(location.listener_cgroup, listener) != listener;
+  if (is_new ? listener == location.id : location.id != 0 || now_ < location.next_search) return replaced;
+
+  location.next_search = now_ + kCgroupSearchInterval;
+  // A socket can outlive its cgroup, and then says nothing about where the application runs.
+  if (listener != 0 && listener == files_.id(""))
+    move_to(location, "");
+  else if (const net::Cgroup* cgroup = listener != 0 ? tree().find(listener) : nullptr)
+    move_to(location, cgroup->path);
+  if (location.id == 0)
     if (const std::string path = declared_path(instance); !path.empty()) move_to(location, path);
-  }
   return replaced;
 }
 

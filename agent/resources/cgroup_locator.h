@@ -10,7 +10,7 @@
 
 namespace mesh::agent::resources {
 
-// How often the tree is searched again for a unit or container that was not in it.
+// How often the tree is searched again for an instance that has no cgroup.
 inline constexpr Duration kCgroupSearchInterval = minutes(1);
 
 struct WatchedInstance {
@@ -35,6 +35,8 @@ struct CgroupLocation {
   std::uint64_t id = 0;  // 0 while the cgroup does not exist
   std::uint64_t listener_cgroup = 0;
   MonoTime next_search{};
+  std::string unit{};  // of the `process` rule with which it was found
+  std::string cgroup{};
 };
 
 // Lives for one sampling period, in which it reads the tree at most once.

@@ -28,7 +28,7 @@ struct DiskSpace::Reader {
   void read() {
     // The kernel signals each change of the mounts on an open mountinfo file.
     pollfd changed{changes.get(), POLLPRI, 0};
-    if (!changes || ::poll(&changed, 1, 0) != 0) list_mounts();
+    if (::poll(&changed, 1, 0) != 0 || !changes || !listed) list_mounts();
     std::vector<Level> levels;
     for (const std::string& point : points) {
       struct statvfs disk{};
@@ -42,19 +42,20 @@ struct DiskSpace::Reader {
   }
 
   void list_mounts() {
-    changes = UniqueFd(::open(mountinfo_path.c_str(), O_RDONLY | O_CLOEXEC));
     const auto text = read_file(mountinfo_path, kMountinfoBytesMax);
     points = local_mount_points(text.ok() ? std::string_view(*text) : "");
-    if (!text.ok() && text.error().code != Code::Overloaded) changes = UniqueFd();  // try again
+    listed = text.ok() || text.error().code == Code::Overloaded;  // it will not get shorter by itself
   }
 
   std::string mountinfo_path;
   UniqueFd changes;
+  bool listed = false;
   std::vector<std::string> points;
   Monitor<std::optional<std::vector<Level>>> result{std::in_place};  // absent while read() runs
 };
 
 DiskSpace::DiskSpace(std::string mountinfo_path) : reader_(std::make_shared<Reader>()) {
+  reader_->changes = UniqueFd(::open(mountinfo_path.c_str(), O_RDONLY | O_CLOEXEC));
   reader_->mountinfo_path = std::move(mountinfo_path);
 }
 

@@ -67,6 +67,7 @@ ResourceWatch::ResourceWatch(net::Loop& loop, UniqueFunction<void()> on_shift)
     : loop_(loop),
       on_shift_(std::move(on_shift)),
       watched_(std::make_shared<const std::vector<WatchedInstance>>()),
+      sampler_(std::make_unique<Sampler>(KernelPaths(), net::cgroup_path_of("self").value_or(""))),
       last_(std::make_unique<Sample>()),
       timer_(loop, [this] { sample(); }),
       queue_(loop.ref(), net::WorkerPool::blocking()) {
@@ -81,9 +82,7 @@ void ResourceWatch::on_view(const AgentView& view) {
 }
 
 void ResourceWatch::sample() {
-  auto job = [&sampler = sampler_, shared = watched_] {
-    if (sampler == nullptr)
-      sampler = std::make_unique<Sampler>(KernelPaths(), net::cgroup_path_of("self").value_or(""));
+  auto job = [sampler = sampler_.get(), shared = watched_] {
     std::vector<WatchedInstance> watched = *shared;
     find_listeners(watched);
     return sampler->sample(watched, mono_now());

@@ -67,7 +67,6 @@ class Unit:
         for group in self.groups:
             command = group.inside(command)
         self.program = Daemon(command, self.lab.b.host.path(f"{self.name}.log"), None)
-        self.program.allow_exit(-signal.SIGKILL)
         wait_until("a listener", lambda: self.lab.b.host.run(["ss", "-Hltn", f"sport = {self.port}"])[1],
                    PATIENCE, 0.1)
 
