@@ -97,7 +97,8 @@ void Sampler::note_kills(Instance& instance, bool host_is_short, MonoTime now) c
     fact.host_was_short = host_is_short && fact.limit_bytes == 0;
   }
   fact.ago = now - instance.last_kill;
-  if (instance.new_kills == 0 && (is_raised || fact.ago > kMemoryKillKept)) instance.killed.reset();
+  // A kill in the period in which the limit was raised most likely came first.
+  if (is_raised || fact.ago > kMemoryKillKept) instance.killed.reset();
 }
 
 std::vector<Level> Sampler::instance_levels(const WatchedInstance& watched, const Instance& instance,

@@ -107,7 +107,7 @@ struct Host {
   double kills_of(std::string_view instance) const { return shift(instance, Resource::OutOfMemory).now; }
 
   bool hybrid;
-  TempDir dir = std::move(*TempDir::make());
+  TempDir dir = TempDir::make().value();
   std::optional<CgroupFiles> files;
   std::optional<Sampler> sampler;
   std::vector<WatchedInstance> watched{{.id = "web", .accept_queue = 0}};
@@ -194,7 +194,8 @@ TEST_CASE("a kill is counted whether the cgroup stays, is recreated or is gone")
         findings[0].what,
         "the kernel killed 3 of its processes for lack of memory, the last one 5s ago; its limit is 64 MiB");
     EXPECT(findings[0].fix.find("'systemctl set-property web.service MemoryMax=128M'") != std::string::npos);
-    host.set(kWeb, {.limit_mib = 128});
+    ++host.kills;
+    host.set(kWeb, {.kills = 1, .limit_mib = 128});  // raised just after another kill
     host.sample();
     EXPECT(host.last.memory_kills.empty());
   });
