@@ -10,6 +10,8 @@ namespace mesh::server {
 namespace {
 
 constexpr Duration kCallTimeDefault = seconds(60);  // of a caller that names no deadline
+// A fleet leaves thousands of calls waiting for a leader. All in one turn would stall this loop and the new leader's.
+constexpr std::size_t kTriesPerLookMax = 128;
 
 model::ForwardKind kind_of(net::RpcPeer::Kind kind) {
   switch (kind) {
@@ -265,6 +267,7 @@ void LeaderCalls::look_again() {
   const MonoTime now = parts_.loop.now();
   const raft::ServerId leader = parts_.host.core().leader();
   const std::list<CallPtr> calls = calls_;
+  std::size_t tries = 0;
   for (const CallPtr& call : calls) {
     const bool lost = call->state == Call::State::Forwarded && leader != raft::kNoServer && leader != call->asked &&
                       call->method.may_repeat(call->request.body);
@@ -273,7 +276,7 @@ void LeaderCalls::look_again() {
       call->state = Call::State::Waiting;
       call->not_before = now;
     }
-    if (call->state == Call::State::Waiting && now >= call->not_before) advance(call);
+    if (call->state == Call::State::Waiting && now >= call->not_before && tries++ < kTriesPerLookMax) advance(call);
     if (in_limbo(*call)) expire(call, now);
   }
   const std::list<ReadPtr> reads = reads_;

@@ -1,5 +1,6 @@
 // Three whole servers over TLS: writes and reads at each of them, changes of leader, catching up, strangers.
 #include "model/routing/rate_share.h"
+#include "net/loop/turn_hook.h"
 #include "tests/unit/server/cluster_rig.h"
 
 #include "tests/test.h"
@@ -94,6 +95,34 @@ TEST_CASE("without a majority writes and reads are refused after a bounded wait,
   rig.tell_peers(left);
   const std::uint64_t leading = rig.leader();
   EXPECT(rig.put(leading, "k", "x").ok());
+}
+
+TEST_CASE("calls that waited for a leader are forwarded over several turns of the loop") {
+  ClusterRig rig;
+  rig.grow();
+  const std::uint64_t old = rig.leader();
+  rig.crash(old);
+  constexpr int kCalls = 600;
+  int number = 0;
+  std::vector<ClusterRig::Started> calls;
+  for (const auto& [id, member] : rig.members)  // one of the two stays a follower
+    for (int n = 0; n < kCalls; ++n) calls.push_back(rig.start_call(id, model::kApplyPath, rig.put_request("k", "v", request_id(++number))));
+  const auto total = [&](const std::string& metric) {
+    double sum = 0;
+    for (const auto& [id, member] : rig.members) member->metrics->each_of(metric, [&](const MetricSample& sample) { sum += sample.value; });
+    return sum;
+  };
+  const auto all_done = [&] { return std::ranges::all_of(calls, &ClusterRig::Started::done); };
+  REQUIRE(rig.wait([&] { return total("meshd_server_calls_waited_total") >= 2 * kCalls || all_done(); }));
+  double forwarded = total("meshd_server_calls_forwarded_total");
+  double most = 0;
+  const net::TurnHook hook(rig.loop, [&] {
+    const double before = std::exchange(forwarded, total("meshd_server_calls_forwarded_total"));
+    most = std::max(most, forwarded - before);
+  });
+  REQUIRE(rig.wait(all_done));
+  for (const auto& call : calls) EXPECT((*call.slot)->ok());
+  EXPECT_LT(most, kCalls);
 }
 
 TEST_CASE("a new server catches up by a snapshot") {
