@@ -1,5 +1,7 @@
 #include "agent/rpc/server_channel.h"
 
+#include <algorithm>
+
 #include "model/rpc/protocol.h"
 #include "net/loop/loop.h"
 #include "net/rpc/rpc_tls.h"
@@ -20,7 +22,8 @@ struct ServerChannel::Parts {
       : loop(on_loop),
         options(hurried(std::move(with))),
         dialer(loop, pool, [this] { return tls(); }, options.source),
-        redial(loop, dialer, rng, options.redial) {}
+        wrapped_dialer(options.wrap_dialer ? options.wrap_dialer(dialer) : nullptr),
+        redial(loop, wrapped_dialer != nullptr ? *wrapped_dialer : dialer, rng, options.redial) {}
 
   [[nodiscard]] static ServerChannelOptions hurried(ServerChannelOptions options) {
     options.redial.channel.request_silence_max = kServerSilenceMax;
@@ -61,6 +64,7 @@ struct ServerChannel::Parts {
   std::vector<net::Endpoint> servers;
   bool started = false;
   net::TlsDialer dialer;
+  std::unique_ptr<net::RpcDialer> wrapped_dialer;
   net::RpcRedialChannel redial;
 };
 
@@ -95,8 +99,10 @@ void ServerChannel::set_identity(std::shared_ptr<const net::TlsIdentity> identit
 
 void ServerChannel::set_trust(std::shared_ptr<const net::TrustBundle> trust) {
   if (parts_->trust == trust) return;
+  // At every start, an agent reads the same roots from its file and then from the catalog.
+  const bool same_roots = parts_->trust != nullptr && trust != nullptr && std::ranges::is_permutation(parts_->trust->roots(), trust->roots());
   parts_->trust = std::move(trust);
-  parts_->changed();
+  if (!same_roots) parts_->changed();
 }
 
 const net::RpcLinkState& ServerChannel::state() const { return parts_->redial.state(); }

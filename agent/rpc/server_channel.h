@@ -5,6 +5,7 @@
 // caller's deadline. Only a certificate of a server of our trust domain is talked to.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -39,6 +40,7 @@ struct ServerChannelOptions {
   std::string trust_domain;
   net::RpcRedialOptions redial = {};
   std::optional<net::IpAddress> source{};  // the local address, for a process that simulates many hosts
+  std::function<std::unique_ptr<net::RpcDialer>(net::RpcDialer&)> wrap_dialer{};  // lets such a process pace its dials
 };
 
 // That a certificate is one of a server of the cluster, not only of somebody with that name: a service called "server" gets

@@ -166,6 +166,19 @@ TEST_CASE("server channel: a new identity is used for new calls while old ones f
   EXPECT_EQ(**parked.result, "finished");
 }
 
+TEST_CASE("server channel: another copy of the same roots causes no new connection") {
+  Rig rig;
+  TestServer server(rig.client, rig.pool, id_of(Kind::Server, node_id(100)), "a");
+  rig.channel->set_servers({server.listener->local()});
+  rig.set_up();
+  REQUIRE(rig.connected());
+  const auto reconnected = [&] { return rig.channel->generation() > 1; };
+  rig.channel->set_trust(*net::TrustBundle::from_pem({authority().root.certificate_pem}));
+  EXPECT_FALSE(rig.client.run_until(reconnected, milliseconds(200)));
+  rig.channel->set_trust(*net::TrustBundle::from_pem({authority().root.certificate_pem, Authority("other root").root.certificate_pem}));
+  EXPECT(net::wait_for(rig.client, reconnected));
+}
+
 TEST_CASE("server channel: only a server of the own trust domain is talked to, and the refusal says why") {
   for (const std::string& uri : {id_of(Kind::Service, "server"), id_of(Kind::Agent, node_id(9)),
                                  id_of(Kind::Server, node_id(9), kOtherDomain)}) {
