@@ -5,6 +5,7 @@ Runs the given situations in order, by default all except calibration. Exits wit
 
 import argparse
 import collections
+import concurrent.futures
 import contextlib
 import itertools
 import math
@@ -20,8 +21,8 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests" / "e2e"))
 import fleet_workload as workload  # noqa: E402
-from fleet_hosts import Metrics  # noqa: E402
-from fleet_site import BUSY, LONGEST_TURN, MEMORY, TERM, Site, progress  # noqa: E402
+from fleet_hosts import Metrics, sum_metrics  # noqa: E402
+from fleet_site import BUSY, HANDSHAKES, LONGEST_TURN, MEMORY, TERM, Site, progress  # noqa: E402
 from harness import Failed, wait_until  # noqa: E402
 from table import print_table  # noqa: E402
 
@@ -38,6 +39,7 @@ TOKENS_PER_SECOND = 50
 OUTAGE_SECONDS = 15
 PATIENCE_SECONDS = 2 * RECOVERY_SECONDS_MAX
 HOSTS_PER_PROCESS = 1250
+SCRAPE_GAP_SECONDS = 0.2  # between two hosts, so that their scrapes do not delay each other
 CALIBRATION_AMOUNTS_MIN = {"calls": 20, "sent": 2000, "received": 2000}  # less is listed, but not judged
 
 Usage = dict[str, collections.defaultdict[str, float]]  # by method, then calls, failed, sent and received
@@ -68,7 +70,7 @@ class Measurement:
         self.cores_max = math.inf
         self.metrics, self.calls = site.hosts.metrics(), site.probes.calls()
         self.logins = len(site.logins.results)
-        self.seconds, self.peaks = site.meter.take()
+        self.totals, self.peaks = site.meter.take()
         self.start = time.monotonic()
 
     def add(self, what: str, value: float, form: str, limit: float = math.inf) -> None:
@@ -77,25 +79,32 @@ class Measurement:
         self.rows.append([what, "never" if value == math.inf else form.format(value), target])
         self.missed += [what] * (not is_met)
 
-    def add_cpu(self, seconds: dict[tuple[str, str], float], elapsed: float) -> None:
-        def cores(group: str) -> dict[str, float]:
-            return {name: (value - self.seconds[each, name]) / elapsed
-                    for (each, name), value in seconds.items() if each == group}
+    def add_cpu_time(self, what: str, used: dict[str, float], elapsed: float) -> None:
+        """A group that has used all of the available time was limited by this machine."""
+        cpus = {"servers": len(self.site.options.server_cpus), "generator": len(os.sched_getaffinity(0))}
+        for group, seconds in used.items():
+            self.add(f"CPU time of the {group}{what}", seconds, f"{{:.1f}} of {elapsed * cpus[group]:.1f} s")
 
-        threads = cores("servers")
-        self.add("CPU of all servers", sum(threads.values()), "{:.1%}", self.cores_max)
-        for name, share in sorted(threads.items(), key=lambda item: -item[1]):
-            if name == "raft" or share >= 0.001:
-                self.add(f"CPU of their `{name}` threads", share, "{:.1%}")
-        self.add("CPU of the generator", sum(cores("generator").values()), "{:.1%}")
-        if busy := cores(BUSY):
-            self.add("Busy time of the busiest Raft loop", max(busy.values()), "{:.1%}")
+    def add_work(self, totals: dict[tuple[str, str], float], elapsed: float) -> None:
+        def growth(group: str) -> dict[str, float]:
+            return {name: value - self.totals[each, name]
+                    for (each, name), value in totals.items() if each == group}
+
+        used = {group: sum(growth(group).values()) for group in ("servers", "generator")}
+        self.add("CPU of all servers", used["servers"] / elapsed, "{:.1%}", self.cores_max)
+        for name, seconds in sorted(growth("servers").items(), key=lambda item: -item[1]):
+            if name == "raft" or seconds / elapsed >= 0.001:
+                self.add(f"CPU of their `{name}` threads", seconds / elapsed, "{:.1%}")
+        self.add_cpu_time("", used, elapsed)
+        if busy := growth(BUSY):
+            self.add("Busy time of the busiest Raft loop", max(busy.values()) / elapsed, "{:.1%}")
+        self.add("TLS handshakes", sum(sum(growth(name).values()) for name in HANDSHAKES), "{:,.0f}")
 
     def finish(self, title: str) -> None:
         site = self.site
-        seconds, peaks = site.meter.take()
+        totals, peaks = site.meter.take()
         elapsed = time.monotonic() - self.start
-        self.add_cpu(seconds, elapsed)
+        self.add_work(totals, elapsed)
         self.add("Memory of the largest server", peaks.get(MEMORY, math.nan), "{:,.0f} MiB", SERVER_MIB_MAX)
         is_outage = self.planned_elections is None
         self.add("Elections", peaks.get(TERM, math.nan) - self.peaks.get(TERM, math.nan), "{:.0f}",
@@ -188,10 +197,28 @@ def ca_rotation(site: Site, result: Measurement) -> None:
     time.sleep(site.options.seconds)
 
 
-def add_recovery(intention: Denial, result: Measurement, start: float) -> None:
-    result.add("Time to the first write", intention.write(start), "{:.1f} s", FIRST_WRITE_SECONDS_MAX)
-    result.add("Time until all hosts are current", intention.arrivals(start)[-1], "{:.1f} s",
-               RECOVERY_SECONDS_MAX)
+class Recovery:
+    """Times a write and its arrival on all hosts, from its construction."""
+
+    def __init__(self, site: Site, result: Measurement) -> None:
+        self.meter, self.result, self.intention = site.meter, result, Denial(site)
+        self.used, self.start = self.meter.cpu_seconds(), time.monotonic()
+
+    def add(self, what: str, seconds: float, limit: float) -> None:
+        self.result.add(what, seconds, "{:.1f} s", limit)
+        used = {group: value - self.used[group] for group, value in self.meter.cpu_seconds().items()}
+        self.result.add_cpu_time(" until then", used, time.monotonic() - self.start)
+
+    def wait_for_write(self) -> None:
+        self.add("Time to the first write", self.intention.write(self.start), FIRST_WRITE_SECONDS_MAX)
+
+    def wait_for_hosts(self) -> None:
+        self.add("Time until all hosts are current", self.intention.arrivals(self.start)[-1],
+                 RECOVERY_SECONDS_MAX)
+
+    def finish(self) -> None:
+        self.wait_for_write()
+        self.wait_for_hosts()
 
 
 def rolling_restart(site: Site, result: Measurement) -> None:
@@ -203,7 +230,7 @@ def rolling_restart(site: Site, result: Measurement) -> None:
         site.start_servers([server])
         wait_until("all voters", lambda: not site.cluster.settle(), PATIENCE_SECONDS, tolerate=(Failed,))
         time.sleep(site.options.seconds / 3)
-    add_recovery(Denial(site), result, time.monotonic())
+    Recovery(site, result).finish()
 
 
 def kill_servers(site: Site, result: Measurement, servers: list[Any]) -> None:
@@ -214,25 +241,26 @@ def kill_servers(site: Site, result: Measurement, servers: list[Any]) -> None:
 
 
 def lost_quorum(site: Site, result: Measurement) -> None:
-    leader, intention = site.leader(), Denial(site)
+    leader = site.leader()
     victims = [leader, next(server for server in site.servers if server is not leader)]
     kill_servers(site, result, victims)
     time.sleep(OUTAGE_SECONDS)
-    start = time.monotonic()
-    site.start_servers(victims)
-    add_recovery(intention, result, start)
+    site.start_servers(victims, Recovery(site, result).finish)
 
 
 def power_on(site: Site, result: Measurement) -> None:
     """The two real agents and the simulated gossip stay up."""
-    intention = Denial(site)
     kill_servers(site, result, site.servers)
     site.hosts.command("power-off")
-    start = time.monotonic()
+    recovery = Recovery(site, result)
     site.hosts.command("power-on")
-    site.start_servers(site.servers)
-    site.hosts.gossip("exchange")
-    add_recovery(intention, result, start)
+
+    def recover() -> None:
+        recovery.wait_for_write()
+        site.hosts.gossip("exchange")
+        recovery.wait_for_hosts()
+
+    site.start_servers(site.servers, recover)
 
 
 def removal(site: Site, result: Measurement) -> None:
@@ -277,13 +305,27 @@ def run_situations(options: argparse.Namespace, names: list[str]) -> list[str]:
     return missed
 
 
+def scrape_twice(scrape: Callable[[], str], start: float, seconds: float) -> tuple[str, str, float]:
+    """Returns both pages, and the time between their arrivals."""
+    pages, times = [], []
+    for due in start, start + seconds:
+        time.sleep(max(due - time.monotonic(), 0))
+        pages.append(scrape())
+        times.append(time.monotonic())
+    return pages[0], pages[1], times[1] - times[0]
+
+
 def steady_usage(options: argparse.Namespace, real: bool) -> Usage:
+    """Each host has its own window, because scraping all of them in turn takes too long."""
     with contextlib.ExitStack() as cleanup:
-        hosts = Site(options, options.real_hosts, real, cleanup).hosts
-        before = hosts.metrics()
-        time.sleep(options.steady)
-        after = hosts.metrics()
-    return usage_between(before, after)
+        scrapers = Site(options, options.real_hosts, real, cleanup).hosts.scrapers()
+        now = time.monotonic()
+        starts = [now + number * SCRAPE_GAP_SECONDS for number in range(len(scrapers))]
+        with concurrent.futures.ThreadPoolExecutor(len(scrapers)) as pool:
+            before, after, windows = zip(*pool.map(scrape_twice, scrapers, starts,
+                                                   itertools.repeat(options.steady)))
+    progress(f"the windows were {min(windows):.1f} to {max(windows):.1f} s long")
+    return usage_between(sum_metrics(before), sum_metrics(after))
 
 
 def calibrate(options: argparse.Namespace) -> list[str]:

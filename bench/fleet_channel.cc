@@ -153,14 +153,18 @@ class ThinChannel::Watch final : public net::RpcStream, private net::RpcStreamOb
 // Concatenated messages decode as one, with their lists appended.
 std::unique_ptr<net::RpcCall> ThinChannel::call(net::RpcMethod method, Bytes request, MonoTime deadline,
                                                 OnReply on_reply) {
-  if (method.path == model::kTrafficReportPath) request.insert(0, parts_.traffic);
-  if (method.path == model::kRolloutReportPath) request = with_real_policy_hash(request, parts_.replica);
+  if (parts_.servers.state().connected) {
+    if (method.path == model::kTrafficReportPath) request.insert(0, parts_.traffic);
+    if (method.path == model::kRolloutReportPath) request = with_real_policy_hash(request, parts_.replica);
+  }
   return parts_.servers.call(method, std::move(request), deadline, std::move(on_reply));
 }
 
 std::unique_ptr<net::RpcStream> ThinChannel::open(net::RpcMethod method, Bytes request,
                                                   net::RpcStreamObserver& observer) {
-  if (method.path != model::kWatchPath) return parts_.servers.open(method, std::move(request), observer);
+  // Without a connection it fails locally, twice a second for each host, so that must be cheap.
+  if (method.path != model::kWatchPath || !parts_.servers.state().connected)
+    return parts_.servers.open(method, std::move(request), observer);
   return std::make_unique<Watch>(*this, decode<model::WatchRequest>(request).value(), observer);
 }
 

@@ -11,6 +11,7 @@
 #include <map>
 #include <memory>
 
+#include "agent/rpc/server_channel.h"
 #include "base/monitor.h"
 #include "model/catalog/catalog.h"
 #include "net/loop/loop.h"
@@ -33,7 +34,7 @@ class ThinChannel final : public net::RpcChannel {
  public:
   struct Parts {
     net::Loop& loop;
-    net::RpcChannel& servers;
+    agent::ServerChannel& servers;
     ThinReplica& replica;
     std::string node_id;
     std::function<model::TopicSet(const model::Catalog&)> topics;

@@ -19,6 +19,7 @@ namespace {
 constexpr Duration kRegistrationTimeMax = minutes(2);
 constexpr Duration kCheckInterval = seconds(10);
 constexpr Duration kFlowsCountedEvery = seconds(30);  // enough for every row to change between two reports
+constexpr std::uint32_t kMeasuredResources = 2 * model::resource_bit(model::Resource::Conntrack) - 1;  // all
 
 model::Node node_of(const HostPlan& plan, const agent::NodeRecord& record) {
   model::Node node;
@@ -39,6 +40,7 @@ agent::ServerChannelOptions channel_options(FleetParts& fleet, const HostPlan& p
   agent::ServerChannelOptions options{record.datacenter, agent::trust_domain_of(record)};
   options.redial.channel.metrics = &fleet.rpc_metrics;
   options.source = plan.address;
+  options.wrap_dialer = [&fleet](net::RpcDialer& dialer) { return fleet.dials.wrap(dialer); };
   return options;
 }
 
@@ -53,7 +55,8 @@ void dial(daemon::ServerLinks& links, const agent::NodeIdentity& node) {
 // Sends like agent::HostReports on a healthy host. That class would inspect this machine for every host.
 class HealthyHostReports {
  public:
-  HealthyHostReports(net::Loop& loop, net::RpcChannel& servers) : loop_(loop), servers_(servers) {}
+  HealthyHostReports(net::Loop& loop, net::RpcChannel& servers, const HostPlan& plan)
+      : loop_(loop), servers_(servers), plan_(plan) {}
 
   void on_view(const agent::AgentView& view) {
     const std::uint64_t term = view.has_leader() ? view.term : 0;
@@ -66,6 +69,9 @@ class HealthyHostReports {
     model::HostReport report;
     report.enabled = true;
     report.uptime = loop_.now() - started_;
+    report.resources.push_back({.measured = kMeasuredResources});
+    for (const model::ServiceDefinition& service : plan_.services)
+      report.resources.push_back({.instance = service.name, .measured = kMeasuredResources});
     call_ = servers_.call({model::kHostReportPath}, encode(report), loop_.now() + seconds(5),
                           [this](const Result<Bytes>& reply) { on_reply(reply); });
   }
@@ -77,6 +83,7 @@ class HealthyHostReports {
 
   net::Loop& loop_;
   net::RpcChannel& servers_;
+  const HostPlan& plan_;
   MonoTime started_ = loop_.now();
   std::uint64_t term_ = 0;
   std::unique_ptr<net::RpcCall> call_;
@@ -113,8 +120,9 @@ class SimulatedHost::Running {
   Running(SimulatedHost& host, const agent::NodeIdentity& node)
       : host_(host),
         links_(fleet_.handshakes, fleet_.rng.fork(), channel_options(fleet_, host.plan_, node.record)),
-        channel_({loop_, *agent_channel_, host.replica_, node.record.node_id,
-                  [this](const model::Catalog& catalog) { return topics(catalog); }, host.other_pairs_}),
+        channel_({loop_, static_cast<agent::ServerChannel&>(*agent_channel_), host.replica_,
+                  node.record.node_id, [this](const model::Catalog& catalog) { return topics(catalog); },
+                  host.other_pairs_}),
         agent_(loop_, channel_, fleet_.rng.fork(), agent_options(node.record),
                [this](const agent::AgentViewPtr& view) { on_view(view); }),
         keeper_(
@@ -210,7 +218,7 @@ class SimulatedHost::Running {
   agent::CertificateKeeper keeper_;
   daemon::GossipKeys gossip_keys_;
   agent::RelayStream relay_{loop_, *api_channel_, [](ByteView, const agent::RelayStream::Reply&) {}};
-  HealthyHostReports host_reports_{loop_, channel_};
+  HealthyHostReports host_reports_{loop_, channel_, host_.plan_};
   agent::TrafficReports traffic_{loop_, channel_, fleet_.other_metrics,
                                  [this](agent::TrafficReports::OnCalls done) { done(host_.first_pair_); }};
   agent::FlowHistory flows_{{.loop = loop_,

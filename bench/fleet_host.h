@@ -11,6 +11,7 @@
 #include "base/rng.h"
 #include "base/telemetry/metrics.h"
 #include "bench/fleet_channel.h"
+#include "bench/fleet_dials.h"
 #include "bench/fleet_plan.h"
 #include "model/identity/join_ticket.h"
 #include "net/tls/handshake.h"
@@ -25,8 +26,9 @@ struct FleetParts {
   model::Catalog node_names = catalog_with_node_names(plan.hosts().size());
   MetricRegistry rpc_metrics{};
   MetricRegistry other_metrics{};
-  net::HandshakePool handshakes{{.threads = 1, .waiting_max = 65'536}};
+  net::HandshakePool handshakes{{.threads = 1}};
   net::Loop loop{"fleet-load"};
+  DialQueue dials{loop};
 };
 
 class SimulatedHost {

@@ -3,12 +3,13 @@
 import argparse
 import collections
 import contextlib
+import functools
 import json
 import os
 import select
 import subprocess
 import threading
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
 
@@ -55,6 +56,10 @@ class Generator:
             text += chunk
         return text[:-2].decode()
 
+    def ask(self, line: str) -> str:
+        self.send(line)
+        return self.receive()
+
 
 class SimulatedHosts:
     """The hosts keep their files in memory, so that the servers have the disk to themselves."""
@@ -91,14 +96,17 @@ class SimulatedHosts:
         return [generator.receive() for generator in self.generators]
 
     def gossip(self, line: str) -> None:
-        self.pool.send(line)
-        self.pool.receive()
+        self.pool.ask(line)
 
     def set_health(self, number: int, passing: bool) -> None:
         self.generators[number % len(self.generators)].send(f"health {number} {int(passing)}")
 
     def metrics(self) -> Metrics:
         return sum_metrics(self.command("metrics"))
+
+    def scrapers(self) -> list[Callable[[], str]]:
+        """Each returns the metrics page of some hosts. They may run concurrently."""
+        return [functools.partial(generator.ask, "metrics") for generator in self.generators]
 
     def pids(self) -> list[int]:
         return [generator.daemon.pid for generator in (*self.generators, self.pool)]
@@ -124,8 +132,8 @@ class RealHosts:
         result = f"pass/{check}?note=OK" if passing else f"fail/{check}?note=connection%20refused"
         self.agents[number].http.call("PUT", f"/v1/agent/check/{result}")
 
-    def metrics(self) -> Metrics:
-        return sum_metrics(map(metrics_page, self.agents))
+    def scrapers(self) -> list[Callable[[], str]]:
+        return [functools.partial(metrics_page, agent) for agent in self.agents]
 
     def pids(self) -> list[int]:
         return [agent.daemon.pid for agent in self.agents] + [each.pid for each in self.applications]

@@ -9,6 +9,7 @@
 // local.
 #include <fcntl.h>
 #include <fmt/core.h>
+#include <malloc.h>
 #include <unistd.h>
 
 #include <array>
@@ -280,6 +281,7 @@ Status run_fleet(const std::vector<std::string>& arguments) {
   const bool is_hosts = arguments.size() == 6 && arguments[0] == "hosts";
   if (!is_hosts && (arguments.size() < 5 || arguments.size() % 2 == 0 || arguments[0] != "gossip"))
     return error(Code::Invalid, "invalid arguments; see bench/fleet_load.cc");
+  mallopt(M_MXFAST, 0);  // as in the daemons
   set_log_level(LogLevel::Warn);
   MESH_TRY(plan, FleetPlan::read(arguments[1]));
   FleetParts fleet{std::move(plan), arguments[2], Rng(read_be64(net::random_bytes(sizeof(std::uint64_t))))};

@@ -2,6 +2,7 @@
 
 import argparse
 import collections
+import concurrent.futures
 import contextlib
 import http.client
 import math
@@ -10,7 +11,7 @@ import re
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +26,7 @@ SAMPLE_SECONDS = 3
 BUSY = "meshd_raft_loop_busy_seconds_total"
 LONGEST_TURN = "meshd_raft_loop_longest_turn_seconds"
 TERM = "meshd_raft_term"
+HANDSHAKES = "meshd_rpc_tls_handshakes_full_total", "meshd_rpc_tls_handshakes_resumed_total"
 MEMORY = "memory"
 
 
@@ -60,7 +62,8 @@ class Meter:
     def __init__(self, site: "Site") -> None:
         self.site = site
         self.lock = threading.Lock()
-        self.seconds: dict[tuple[str, str, str], float] = {}  # by group, thread name and a unique ID
+        # CPU seconds by group, thread name and thread ID; counters by metric, server and process ID.
+        self.totals: dict[tuple[str, str, str], float] = {}
         self.peaks: dict[str, float] = {}  # of any server
 
     def read_threads(self, group: str, pid: int) -> None:
@@ -69,35 +72,43 @@ class Meter:
                 start, rest = (task / "stat").read_text().rsplit(")", 1)
                 name = re.sub(r"[-:]?\d+$", "", start.split("(", 1)[1])  # a pool counts as one thread
                 ticks = sum(map(int, rest.split()[11:13]))
-                self.seconds[group, name, task.name] = ticks / os.sysconf("SC_CLK_TCK")
+                self.totals[group, name, task.name] = ticks / os.sysconf("SC_CLK_TCK")
 
-    def read_server(self, server: Any) -> None:
-        daemon = server.daemon
-        self.read_threads("servers", daemon.pid)
-        metrics = sum_metrics([metrics_page(server)])
-        metrics[MEMORY] = daemon.memory_mib()
-        if BUSY in metrics:
-            self.seconds[BUSY, server.name, str(daemon.pid)] = metrics[BUSY]
-        for name in {MEMORY, TERM, LONGEST_TURN} & set(metrics):
-            self.peaks[name] = max(self.peaks.get(name, 0), metrics[name])
-
-    def sample(self) -> bool:
+    def cpu_seconds(self) -> dict[str, float]:
+        """The CPU time so far of the servers and of the generator. It does not wait for either."""
         with self.lock:
             for pid in self.site.hosts.pids():
                 self.read_threads("generator", pid)
             for server in self.site.running_servers():
-                # A server may be starting or stopping.
-                with contextlib.suppress(OSError, AttributeError, ValueError, http.client.HTTPException):
-                    self.read_server(server)
+                self.read_threads("servers", server.daemon.pid)
+            return {group: sum(value for key, value in self.totals.items() if key[0] == group)
+                    for group in ("servers", "generator")}
+
+    def read_server(self, server: Any) -> None:
+        daemon = server.daemon
+        metrics = sum_metrics([metrics_page(server)])
+        metrics[MEMORY] = daemon.memory_mib()
+        with self.lock:
+            for name in {BUSY, *HANDSHAKES} & set(metrics):
+                self.totals[name, server.name, str(daemon.pid)] = metrics[name]
+            for name in {MEMORY, TERM, LONGEST_TURN} & set(metrics):
+                self.peaks[name] = max(self.peaks.get(name, 0), metrics[name])
+
+    def sample(self) -> bool:
+        for server in self.site.running_servers():
+            # A server may be starting or stopping.
+            with contextlib.suppress(OSError, AttributeError, ValueError, http.client.HTTPException):
+                self.read_server(server)
+        self.cpu_seconds()
         return True
 
     def take(self) -> tuple[collections.defaultdict[tuple[str, str], float], dict[str, float]]:
-        """Returns the seconds so far by group and name, and the peaks since the last call."""
+        """Returns the totals so far by group and name, and the peaks since the last call."""
         self.sample()
         totals: collections.defaultdict[tuple[str, str], float] = collections.defaultdict(float)
         with self.lock:
-            for (group, name, _), seconds in self.seconds.items():
-                totals[group, name] += seconds
+            for (group, name, _), value in self.totals.items():
+                totals[group, name] += value
             peaks, self.peaks = self.peaks, {}
         return totals, peaks
 
@@ -143,7 +154,9 @@ class Site:
         for number, host in enumerate(hosts):
             host.name = workload.host_name(number)
         services = [workload.services_of(number, len(hosts)) for number in range(len(hosts))]
-        self.hosts = RealHosts(hosts, services, self.servers[0])
+        # The calibration measures no CPU time, and the applications' calls need more than the servers do.
+        with pinned(os.sched_getaffinity(0) | self.options.server_cpus):
+            self.hosts = RealHosts(hosts, services, self.servers[0])
         self.daemons += self.hosts.agents
 
     def add_probes(self, hosts: list[Any], count: int) -> None:
@@ -189,7 +202,14 @@ class Site:
     def leader(self) -> Any:
         return wait_until("a leader", self.cluster.leader, 120, 0.2, tolerate=(Failed, OSError))
 
-    def start_servers(self, servers: list[Any]) -> None:
-        with pinned(self.options.server_cpus):
-            for server in servers:
+    def start_servers(self, servers: list[Any], meanwhile: Callable[[], None] = lambda: None) -> None:
+        """Starts them together, and returns once they serve."""
+        def start(server: Any) -> None:
+            with pinned(self.options.server_cpus):
                 server.start_daemon("server")
+
+        with concurrent.futures.ThreadPoolExecutor(len(servers)) as pool:
+            starts = [pool.submit(start, server) for server in servers]
+            meanwhile()
+            for started in starts:
+                started.result()

@@ -23,5 +23,5 @@ executable('state_memory', 'state_memory.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [server])
 executable('member_load', 'member_load.cc', 'member_pool.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [agent_drivers])
-executable('fleet_load', 'fleet_load.cc', 'fleet_channel.cc', 'fleet_host.cc', 'fleet_plan.cc', 'member_pool.cc',
+executable('fleet_load', 'fleet_load.cc', 'fleet_channel.cc', 'fleet_dials.cc', 'fleet_host.cc', 'fleet_plan.cc', 'member_pool.cc',
   include_directories: root, implicit_include_directories: false, build_by_default: false, dependencies: [agent_drivers, agent_http_api])
