@@ -154,7 +154,7 @@ float StatusBaseline::add(const model::PairCounts& pair, float calls, float erro
   return 0;
 }
 
-LatencyBaseline::Verdict LatencyBaseline::judge(const model::PairCounts& pair) {
+LatencyBaseline::Verdict LatencyBaseline::judge(const model::PairCounts& pair, bool was_slow) {
   Verdict out;
   for (std::size_t i = 0; i < out.counts.size(); ++i)
     out.counts[i] = pair_column(pair, model::TrafficColumn::Latency + i);
@@ -180,7 +180,9 @@ LatencyBaseline::Verdict LatencyBaseline::judge(const model::PairCounts& pair) {
   out.count_from(out.bucket);
   const HopChange change = without_long_polls(pair);
   const auto& bounds = model::kTrafficLatencyBounds;
-  if (steps_ >= kMeanLearningSteps && change.is_slower(2, static_cast<float>(kSlowFloorSeconds)))
+  const float part = was_slow ? 0.7F : 1;  // of the threshold, so that a mean near it does not flap
+  if (steps_ >= kMeanLearningSteps &&
+      change.is_slower(1 + part, part * static_cast<float>(kSlowFloorSeconds)))
     out.mean_bucket =
         static_cast<std::size_t>(std::ranges::upper_bound(bounds, change.now.mean()) - bounds.begin());
   return out;

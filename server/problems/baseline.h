@@ -82,7 +82,7 @@ class LatencyBaseline {
     // Also counts the calls from this bucket on as slow.
     void count_from(std::size_t first);
   };
-  [[nodiscard]] Verdict judge(const model::PairCounts& pair);
+  [[nodiscard]] Verdict judge(const model::PairCounts& pair, bool was_slow);
   void learn(const model::PairCounts& pair, const Verdict& verdict);
   [[nodiscard]] bool has_long_polls() const;
   // The step's requests on the other paths, and the time that these would usually take.

@@ -257,15 +257,15 @@ class SymptomDiagnosis {
   // A call may need several round trips, and a lost segment delays the calls behind it.
   bool blame_link() {
     if (!hop_.waits || !(reason_.empty() || reason_.has(ReasonTrait::Waited))) return false;
-    const float least = std::max(0.001F, std::min(hop_.change.added_wait(), 1.0F) / 5);
-    const float delay = hop_.change.delay_wait();
-    const float loss = hop_.change.loss_wait();
+    const HopChange& change = hop_.change;
+    const float least = std::max(0.001F, std::min(change.added_wait(), 1.0F) / 5);
+    const bool loses = change.loss_wait() >= least ||
+                       (change.is_lossy() && change.now.retransmits * 10 >= change.now.segments);
     std::optional<model::Problem> fault;
-    if (delay >= std::max(least, loss)) fault = context_.links.slowest(hop_hosts());
     for (const model::Problem& lossy : context_.packet_loss)
       if (!fault && share_on_host(symptom_, lossy.node, true) >= 0.5) fault = lossy;
-    if (!fault && loss >= least && !symptom_.silent && reason_.empty())
-      fault = context_.links.lossiest(hop_hosts());
+    if (!fault && loses && !reason_.has(ReasonTrait::Network)) fault = context_.links.lossiest(hop_hosts());
+    if (!fault && change.delay_wait() >= least) fault = context_.links.slowest(hop_hosts());
     if (!fault) return false;
     dimension_ = "host";
     return adopt(*fault);
@@ -523,6 +523,9 @@ class SymptomDiagnosis {
               : "slowly";
     if (symptom_.hangs) return "leaves some requests waiting without a response";
     if (symptom_.kind == SymptomKind::Slow) return "responds " + time;
+    if (hop_.cue == Cue::ErrorReplies && now.replies == 0)
+      return fmt::format("may return errors to {}, which has begun to fail; its replies are not measured",
+                         hop_.pair.first);
     if (hop_.cue == Cue::ErrorReplies)
       return fmt::format("reports an error in {:.0f}% of its replies instead of {:.0f}%{}",
                          100 * now.error_reply_share(), 100 * before.error_reply_share(),
@@ -549,7 +552,7 @@ class SymptomDiagnosis {
     routes_ = !instance && (subset || problem_.rule != "path");
     if (problem_.rule == "path") changes_ = {"service", "service-router"};
     only_latest_changes_ = !subset && !instance;
-    if (hop_.cue == Cue::ErrorReplies) problem_.rule = "error-replies";
+    if (hop_.cue == Cue::ErrorReplies && hop_.change.now.replies > 0) problem_.rule = "error-replies";
     if (hop_.cue == Cue::Reconnects) problem_.rule = "reconnects";
   }
 
@@ -667,6 +670,7 @@ class SymptomDiagnosis {
       problem_.rule = "change";
     if (instance && event.action != "deleted")
       problem_.actions.push_back(advice_action("If that was a deployment, roll it back."));
+    if (is_instance_restart(event) && !lists(event, service_)) problem_.service = symptom_.source;
     if (event.change == 0) return;
     const std::string number = std::to_string(event.change);
     problem_.actions.push_back(command_action("Review the change.", "history show", number));
@@ -704,7 +708,7 @@ class SymptomDiagnosis {
   void add_shortage(bool overloaded) {
     const bool possible = reason_.empty() || reason_.has(ReasonTrait::Restart | ReasonTrait::Waited |
                                                          ReasonTrait::Shortage | ReasonTrait::Occupied);
-    if (!possible || !problem_.resource.empty() || problem_.id != "service " + service_) return;
+    if (!possible || !problem_.resource.empty() || problem_.id != "service " + problem_.service) return;
     std::optional<Shortage> shortage = find_shortage(context_.input, shortage_query());
     const bool own = overloaded || located_.change;
     if (!shortage && !own && hop_.waits) {

@@ -4,6 +4,7 @@
 #include "model/acl/credentials.h"
 #include "model/names.h"
 #include "model/service/sidecar.h"
+#include "model/telemetry/finding_subject.h"
 #include "server/problems/changes.h"
 #include "server/problems/problem_text.h"
 #include "server/problems/shortage.h"
@@ -109,8 +110,9 @@ model::Problem diagnose_check(const CheckProblem& check, const ProblemInput& inp
     const bool own = event->name == event->node || lists(*event, problem.service);
     if (!own || !event->kind.in({"service", "restart", "node"})) continue;
     problem.events.push_back(*event);
-    if (problem.rule != "check" || event->action != "changed" || event->time > problem.since) continue;
-    if (problem.cause.size() < 200) problem.cause += " This began after a change: " + event->summary;
+    if (!problem.rule.in({"check", "flapping"}) || event->action != "changed" || event->time > problem.since)
+      continue;
+    if (problem.cause.size() < 200) problem.cause += " This began just after a change: " + event->summary;
     problem.actions.push_back(advice_action("Revert that change if it was a mistake."));
   }
   if (check.instance.empty() || problem.rule == "maintenance") return problem;
@@ -162,7 +164,7 @@ void CheckWatch::note_fall(Failing& failing, WallTime now) {
 // A restart counts as a check that failed and passed again.
 bool CheckWatch::note_restart(const model::Catalog& catalog, const model::ProblemEvent& event) {
   const std::string node_id(catalog.node_id_of(event.node));
-  const std::string id = event.instance;
+  const std::string id = model::instance_subject(event.name).instance;
   for (auto at = failing_.lower_bound({node_id, {}}); at != failing_.end() && at->first.first == node_id;
        ++at) {
     const Failing& other = at->second;

@@ -28,6 +28,7 @@ HopTally HopTally::of_step(const model::PairCounts& pair) {
     const HopTally host = of_slice(slice);
     step.add({.round_trips = host.round_trips,
               .round_trip_seconds = host.round_trip_seconds,
+              .segments = host.segments,
               .retransmits = host.retransmits});
   }
   if (step.is_timed()) return step;
@@ -46,13 +47,15 @@ HopTally HopTally::of_slice(const model::TrafficSlice& slice) {
           .error_replies = slice_extra(slice, ErrorReplies),
           .round_trips = slice_extra(slice, RoundTrips),
           .round_trip_seconds = slice_extra(slice, RoundTripMicros) / 1e6F,
+          .segments = slice_extra(slice, Segments),
           .retransmits = slice_extra(slice, Retransmits)};
 }
 
 void HopTally::add(const HopTally& more, float weight) {
   using T = HopTally;
-  for (const auto sum : {&T::steps, &T::calls, &T::errors, &T::timed, &T::waited, &T::estimated, &T::replies,
-                         &T::error_replies, &T::round_trips, &T::round_trip_seconds, &T::retransmits})
+  for (const auto sum :
+       {&T::steps, &T::calls, &T::errors, &T::timed, &T::waited, &T::estimated, &T::replies,
+        &T::error_replies, &T::round_trips, &T::round_trip_seconds, &T::segments, &T::retransmits})
     this->*sum += weight * more.*sum;
 }
 
@@ -86,8 +89,12 @@ float HopChange::delay_wait() const {
 }
 
 float HopChange::loss_wait() const {
-  const float added = now.per_second(now.retransmits) - 2 * before.per_second(before.retransmits);
-  return now.retransmits >= now.steps ? std::max(0.0F, added) * kRetransmitSeconds : 0;
+  return is_lossy() ? now.per_second(now.retransmits) * kRetransmitSeconds : 0;
+}
+
+bool HopChange::is_lossy() const {
+  const float usual = before.retransmits / std::max(1.0F, before.segments);
+  return now.retransmits >= std::max({4.0F, 0.02F * now.segments, 4 * usual * now.segments});
 }
 
 float HopChange::added_error_replies() const {

@@ -26,6 +26,7 @@ struct HopTally {
   float error_replies = 0;
   float round_trips = 0;
   float round_trip_seconds = 0;
+  float segments = 0;
   float retransmits = 0;
 
   [[nodiscard]] static HopTally of_step(const model::PairCounts& pair);
@@ -56,6 +57,7 @@ struct HopChange {
   // The parts of that which longer round trips and retransmissions explain.
   [[nodiscard]] float delay_wait() const;
   [[nodiscard]] float loss_wait() const;
+  [[nodiscard]] bool is_lossy() const;
   // Per second; zero unless they are well above their usual share.
   [[nodiscard]] float added_error_replies() const;
 };

@@ -8,6 +8,7 @@ namespace mesh::server {
 constexpr std::size_t kBlockedLinksMax = 1024;
 constexpr std::size_t kLossyHostsMax = 16;
 constexpr float kLossyShare = 0.04F;
+constexpr float kLossFade = 0.75F;  // per step
 constexpr std::size_t kTimedLinksMax = 32'768;
 constexpr float kDelayFloor = 0.005F;  // seconds
 constexpr Duration kDelayKept = minutes(2);
@@ -53,14 +54,15 @@ void HostLinks::add_step(const model::TrafficStep& step) {
       if (works && (!to.contains(host) || (from.size() == 1 && to.size() > 1))) callers.emplace(host);
   }
   for (const auto& [host, loss] : counted)
-    if (loss.retransmits >= 2) losses_.try_emplace(std::string(host), Loss{0, 0, step.start, 0});
+    if (loss.retransmits > 0) losses_.try_emplace(std::string(host));
   for (auto& [host, loss] : losses_) {
     const Loss& now = counted[host];
     const bool lossy = now.retransmits >= std::max(2.0F, kLossyShare * now.segments);
-    loss = {loss.segments / 2 + now.segments, loss.retransmits / 2 + now.retransmits, loss.since,
-            std::min(4, loss.steps + (lossy ? 1 : -1)), loss.own / 2 + now.own};
+    loss = {kLossFade * loss.segments + now.segments, kLossFade * loss.retransmits + now.retransmits,
+            loss.steps == 0 ? step.start : loss.since, std::clamp(loss.steps + (lossy ? 1 : -1), 0, 4),
+            kLossFade * loss.own + now.own};
   }
-  std::erase_if(losses_, [](const auto& entry) { return entry.second.steps <= 0; });
+  std::erase_if(losses_, [](const auto& entry) { return entry.second.retransmits < 0.2F; });
   add_round_trips(step);
 }
 

@@ -196,7 +196,7 @@ float PairWindow::add_calls(const model::PairCounts& pair, WallTime start, bool 
   if (errors.confirmed() && start - errors.since > kChangeBecomesUsual && errors.last.error_share() < 0.5)
     statuses = {};
   const float failures = statuses.add(pair, step.calls - step.errors, step.errors, step.error_share() < 0.1);
-  LatencyBaseline::Verdict latency = latency_.judge(pair);
+  LatencyBaseline::Verdict latency = latency_.judge(pair, slow.raised || high_mean_steps_ > 1);
   if (http && is_mean_slow(latency.mean_bucket > 0)) latency.count_from(latency.mean_bucket);
   step.errors += failures;
   const float hung = hang_steps_ == kHangSteps ? std::min(1.0F, step.calls / stuck_.to) : 0;  // a weight

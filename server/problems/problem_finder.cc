@@ -13,6 +13,7 @@ namespace {
 
 constexpr std::size_t kFinderSlicesMax = 50'000;
 constexpr std::size_t kFinderProblemsMax = 500;
+constexpr std::size_t kShortHostsMin = 3;
 constexpr std::uint32_t kForgetPairSteps = 360;
 constexpr Duration kVolatileFindingLasts = seconds(20);
 constexpr Duration kPhaseGapMax = minutes(5);  // between the starts of a problem and of its later symptom
@@ -128,16 +129,19 @@ std::optional<model::Problem> idle_gateway_problem(const model::Catalog& catalog
   return problem;
 }
 
-// Slow turns are background work if their caller serves requests, and those are as fast as before.
-bool is_background(const Symptom& symptom, const CallGraph& graph) {
-  if (!symptom.tcp || symptom.kind != SymptomKind::Slow || symptom.silent) return false;
-  bool serves = false;
-  for (const PairWindows::value_type* caller : graph.calls_to(symptom.source)) {
-    const HopChange change = caller->second.history.compare({symptom.since, symptom.latest});
-    if (change.is_slower(1.5F, 0.02F) || change.now.error_share() >= 0.05F) return false;
-    serves = serves || change.now.timed > 0;
+// As with findings, many hosts that lack the same resource are one problem.
+void merge_short_hosts(ProblemsByKey& problems) {
+  std::map<std::string, std::vector<std::string>> keys;  // by resource
+  for (const auto& [key, problem] : problems)
+    if (problem.rule == "host" && !problem.resource.empty()) keys[problem.resource].push_back(key);
+  for (const auto& [resource, hosts] : keys) {
+    if (hosts.size() < kShortHostsMin) continue;
+    for (const std::string& key : hosts) {
+      model::Problem problem = std::move(problems.extract(key).mapped());
+      problem.id = "hosts " + resource;
+      file_problem(problems, problem);
+    }
   }
-  return serves;
 }
 
 }  // namespace
@@ -204,7 +208,7 @@ struct ProblemFinder::State {
     Walk walk(input, graph, traces);
     Traces previous = std::exchange(traces, {});
     for (const auto& [key, symptom] : symptoms) {
-      if (is_background(symptom, graph)) continue;
+      if (walk.is_side_effect(symptom)) continue;
       // Without new bad calls, there is nothing to compare.
       const auto known = previous.find(key);
       const bool stays =
@@ -374,6 +378,7 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
     if (failing.reported) file_problem(problems, diagnose_check(failing, input));
   for (const model::Problem& loss : context.packet_loss) file_problem(problems, loss);
   for (model::Problem& problem : stalled) file_stalled_problem(problems, std::move(problem), input.catalog);
+  merge_short_hosts(problems);
   file_findings(problems, input);
   for (const auto& [source, idle] : state.quiet) {
     if (idle.first < 3 || idle.second > idle.first + 1) continue;

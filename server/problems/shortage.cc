@@ -9,6 +9,8 @@ namespace {
 using model::Resource;
 
 constexpr std::size_t kShortagePlacesMax = 64;  // instances of one service
+constexpr Duration kPressureLead = minutes(5);  // an older shift is no reason for a new symptom
+constexpr double kHostPressureMargin = 0.15;
 
 // In `cause`, {0} is the place, {1} and {2} are the percentages now and before, and {3} is the mount point.
 struct ResourceRule {
@@ -26,11 +28,12 @@ constexpr ResourceRule kResourceRules[] = {
     {Resource::Frozen, false, false, "", "{0} is frozen: its cgroup is suspended.", "Thaw or unpause it."},
     {Resource::Tasks, false, false, "tasks", "{0} has reached its limit of processes and threads.",
      "Raise TasksMax or pids.max, or look for leaked threads."},
-    {Resource::DiskSpace, false, false, "disk space", "{0} lacks disk space: {3} is {1:.0f}% full.",
-     "Free space or inodes on that file system."},
     {Resource::CpuQuota, true, false, "CPU",
      "{0} waits for CPU: its quota throttles it in {1:.0f}% of the periods instead of {2:.0f}%.",
      "Raise its CPU quota, add instances or reduce its work."},
+    {Resource::MemoryLimit, true, false, "memory",
+     "{0} keeps reaching its memory limit, and waits {1:.0f}% of the time instead of {2:.0f}%.",
+     "Raise its memory limit, or look for a leak."},
     {Resource::Memory, true, true, "memory", "{0} waits for memory {1:.0f}% of the time instead of {2:.0f}%.",
      "Check its memory limit, and which processes use the memory."},
     {Resource::Io, true, true, "disk time",
@@ -38,6 +41,8 @@ constexpr ResourceRule kResourceRules[] = {
      "Check the disk, its I/O limits and which processes use it."},
     {Resource::Cpu, true, true, "CPU", "{0} waits for CPU {1:.0f}% of the time instead of {2:.0f}%.",
      "Check which processes use the CPU, or add capacity."},
+    {Resource::DiskSpace, false, false, "disk space", "{0} lacks disk space: {3} is {1:.0f}% full.",
+     "Free space or inodes on that file system."},
     {Resource::Conntrack, false, true, "connection tracking entries",
      "{0} has filled {1:.0f}% of its connection tracking table.", "Raise net.netfilter.nf_conntrack_max."},
 };
@@ -73,6 +78,24 @@ class PlaceReports {
     return nullptr;
   }
 
+  // Whether the host's pressure is more than that of one instance, or of those that a quota throttles.
+  [[nodiscard]] bool is_contended(const model::ResourceShift& host, StepRange range) const {
+    const auto resource = static_cast<Resource>(host.resource);
+    double highest = host.before;
+    int waiting = 0;
+    for (const model::ResourceReport& other : resources_->reports) {
+      const model::ResourceShift* own =
+          other.instance.empty() ? nullptr : shift(other.instance, resource, range);
+      if (own == nullptr) continue;
+      highest = std::max(highest, own->now);
+      if (shift(other.instance, Resource::CpuQuota, range) == nullptr) ++waiting;
+    }
+    // A host's shortage does no harm to an instance that is measured and has enough, unless it is general.
+    const bool felt =
+        !measures(instance, resource) || instance.empty() || shift(instance, resource, range) != nullptr;
+    return waiting >= 2 || (felt && host.now >= highest + kHostPressureMargin);
+  }
+
   std::string node;
   std::string instance;
 
@@ -99,21 +122,29 @@ std::vector<PlaceReports> reported_places(const ProblemInput& input, const Short
 
 std::optional<Shortage> shortage_at(const PlaceReports& place, const ResourceRule& rule,
                                     const ShortageQuery& query) {
+  // A wait must explain half of the added one. A queue forms behind a process that waits most of the time.
+  const auto find = [&](const std::string& id, Resource resource,
+                        Duration lead) -> const model::ResourceShift* {
+    const model::ResourceShift* shift = place.shift(id, resource, query.range, lead);
+    if (shift == nullptr || !rule.delays) return shift;
+    return query.wait > 0 && shift->now - shift->before >= std::min(query.wait, 0.7F) / 2 ? shift : nullptr;
+  };
   const Resource resource = rule.resource;
-  const model::ResourceShift* own =
-      place.shift(place.instance, resource, query.range, rule.contended ? minutes(5) : hours(24));
-  const model::ResourceShift* host = place.shift("", resource, query.range, minutes(5));
-  // A host's shortage does no harm to an instance that is measured and has enough.
-  const model::ResourceShift* felt = place.measures(place.instance, resource) || own != nullptr ? own : host;
-  if (felt == nullptr) return std::nullopt;
-  // It must explain half of the wait. A queue forms behind a process that waits most of the time.
-  if (rule.delays && (query.wait == 0 || felt->now - felt->before < std::min(query.wait, 0.7F) / 2))
-    return std::nullopt;
-  const bool limited =
-      resource != Resource::Cpu && place.shift(place.instance, Resource::MemoryLimit, query.range) != nullptr;
-  if (rule.contended && host != nullptr && !limited)
-    return Shortage{resource, *host, place.node, place.instance, true};
-  return Shortage{resource, *felt, place.node, place.instance};
+  const model::ResourceShift* found = nullptr;
+  if (resource == Resource::MemoryLimit) {
+    // The page cache reaches the limit harmlessly, so only a wait shows harm.
+    if (place.shift(place.instance, resource, query.range) == nullptr) return std::nullopt;
+    found = find(place.instance, Resource::Memory, kPressureLead);
+    if (found == nullptr) found = find(place.instance, Resource::Io, kPressureLead);
+  } else if (const auto* host = find("", resource, kPressureLead);
+             host != nullptr && (resource == Resource::DiskSpace ||
+                                 (rule.contended && place.is_contended(*host, query.range)))) {
+    return Shortage{resource, *host, place.node, place.instance, rule.contended};
+  } else if (!place.instance.empty()) {
+    found = find(place.instance, resource, rule.contended ? kPressureLead : hours(24));
+  }
+  if (found == nullptr) return std::nullopt;
+  return Shortage{resource, *found, place.node, place.instance};
 }
 
 }  // namespace
@@ -141,9 +172,9 @@ void name_shortage(model::Problem& problem, const Shortage& shortage, bool cause
   problem.named_agents.push_back(node);
   problem.named_nodes.push_back(node);
   if (problem.rule.in({"unknown", "instance", "path", "host", "stalled"})) problem.rule = "resource";
+  if (!shift.where.empty()) problem.node = node;  // a file system or a parent cgroup, which others share
   if (!host_wide || caused) return;
-  // As with findings, the hosts that lack the same resource are one problem.
-  problem.id = "hosts " + problem.resource;
+  problem.id = "node " + node;
   problem.rule = "host";
   problem.node = node;
   problem.title = fmt::format("Lack of {} on host {}", rule.noun, node);
@@ -155,7 +186,8 @@ std::string calm_resources(const ProblemInput& input, const ShortageQuery& query
   for (const Resource resource : {Resource::Cpu, Resource::Memory, Resource::Io}) {
     const auto has_enough = [&](const PlaceReports& place) {
       return place.measures(place.instance, resource) &&
-             place.shift(place.instance, resource, query.range) == nullptr;
+             place.shift(place.instance, resource, query.range) == nullptr &&
+             place.shift("", resource, query.range) == nullptr;
     };
     if (!places.empty() && places.size() < kShortagePlacesMax && std::ranges::all_of(places, has_enough))
       calm.emplace_back(rule_of(resource).noun);

@@ -44,6 +44,21 @@ Walk::Walk(const ProblemInput& input, CallGraph& graph, const Traces& previous)
     for (const Hop& hop : std::span(trace).subspan(1)) followed_.insert(hop.pair);
 }
 
+bool Walk::is_side_effect(const Symptom& symptom) const {
+  if (!symptom.tcp || symptom.kind != SymptomKind::Slow || symptom.silent) return false;
+  const StepRange range{symptom.since, symptom.latest};
+  bool serves = false;
+  bool harms = false;
+  for (const PairWindows::value_type* caller : graph_.calls_to(symptom.source)) {
+    const HopChange change = caller->second.history.compare(range);
+    serves = serves || change.now.timed > 0;
+    harms = harms || change.is_slower(1.5F, 0.02F) || change.now.error_share() >= 0.05F;
+  }
+  const PairKey pair{symptom.source, symptom.destination};
+  return serves &&
+         (!harms || is_callers_doing({pair, Cue::Time, graph_.pairs.at(pair).history.compare(range)}, range));
+}
+
 Trace Walk::follow(const Symptom& symptom) {
   const StepRange range{symptom.since, symptom.latest};
   const PairKey pair{symptom.source, symptom.destination};
@@ -85,11 +100,17 @@ const Walk::Branch* Walk::leave_cycle(std::vector<const Branch*>& path, std::siz
 }
 
 // Decides whether the harm at a hop can come from beyond its destination.
-Walk::Branch Walk::enter(Hop hop, const FailureReason& reason, StepRange range) {
-  const bool gives_up = reason.has(ReasonTrait::Timeout | ReasonTrait::Occupied);
+Walk::Branch Walk::enter(Hop hop, const FailureReason& reason, StepRange range) const {
+  const bool gives_up =
+      reason.has(ReasonTrait::Timeout | ReasonTrait::Occupied) || reason.code == ReasonCode::ConnectTimeout;
   hop.waits = hop.cue == Cue::Time || gives_up || hop.change.is_slower(2, 0.02F);
   const bool fails = hop.cue != Cue::Time && !gives_up;
-  const bool reached = reason.empty() || gives_up || reason.code == ReasonCode::ResetByDestination;
+  // A health check may test the dependencies, or queue behind requests that wait for them.
+  const std::string& service = hop.pair.second;
+  const bool unhealthy = reason.has(ReasonTrait::NoInstance) && input_.catalog.has_service(service) &&
+                         !has_usable_instance(input_.catalog, service);
+  const bool reached =
+      reason.empty() || gives_up || unhealthy || reason.code == ReasonCode::ResetByDestination;
   if (!reached || hop.cue == Cue::Absence || (!fails && is_on_link(hop.change)))
     return {hop, 0, std::nullopt};
   return {hop, 0, Harm{range, fails, hop.waits}};
@@ -113,6 +134,8 @@ const std::vector<Walk::Branch>& Walk::branches(const std::string& service, cons
       if (share < kBranchShareMin || (starved && cue == Cue::Time) || is_callers_doing(hop, harm.range))
         continue;
       total += share;
+      // A database that is slow also reports its own timeouts.
+      if (cue == Cue::ErrorReplies && hop.change.is_slower(4, kFailureWaitMin)) hop.cue = Cue::Time;
       if (cue == Cue::Time && hop.change.now.error_share() >= 0.1F) hop.cue = Cue::Failures;
       const FailureReason reason =
           hop.cue == Cue::Failures ? graph_.pairs.at(hop.pair).reason() : FailureReason{};
@@ -134,7 +157,8 @@ Walk::Excess Walk::excess_at(const std::string& service, StepRange range) {
     sum.wait += std::max(0.0F, change.added_wait() - change.delay_wait());
     // A caller that is denied or cannot connect does not show what the service does.
     const FailureReason reason = now.errors > 0 ? caller->second.reason() : FailureReason{};
-    if (!reason.empty() && !reason.has(ReasonTrait::Reached)) continue;
+    if (!reason.empty() && !reason.has(ReasonTrait::Reached | ReasonTrait::Timeout | ReasonTrait::NoInstance))
+      continue;
     sum.failures += now.per_second(now.errors) + change.added_error_replies();
     sum.usual_failures += change.before.per_second(change.before.errors);
   }
@@ -157,10 +181,17 @@ float Walk::share_of(const Hop& hop, const Harm& harm, const Excess& excess) con
   switch (hop.cue) {
     case Cue::Failures:
       // A caller that crashes resets its connections, too.
-      if (now.errors == 0 || (window.reason().code == ReasonCode::ResetBySource && !window.http)) return 0;
+      if (now.errors == 0 || (window.reason().code == ReasonCode::ResetBySource &&
+                              !(window.http && hop.change.is_slower(2, 0.02F))))
+        return 0;
       return failure_share(hop.change, harmed, excess.usual_failures);
     case Cue::ErrorReplies:
-      return hop.change.added_error_replies() / harmed;
+      // Where they are not measured, a full disk or a similar event is the best evidence for them.
+      if (!window.http && now.replies == 0 && now.timed > 0 && !has_own_cause(hop.pair.first, harm.range))
+        return find_shortage(input_, {name, {}, harm.range, 0}) ? kExplainedShare : 0;
+      if (hop.change.added_error_replies() == 0) return 0;
+      return std::max(hop.change.added_error_replies() / harmed,
+                      now.error_reply_share() - before.error_reply_share());
     case Cue::Time: {
       if (!now.is_timed()) return window.silent_part(harm.range.until) ? 1 : 0;
       const float wait = hop.change.added_wait();
@@ -192,13 +223,14 @@ bool Walk::has_own_cause(const std::string& service, StepRange range) const {
          find_shortage(input_, {service, {}, range, 0});
 }
 
-// A caller that was just deployed may send slow or invalid queries to a database that serves the others well.
+// A caller that was just deployed may send too many queries, or slow or invalid ones that affect nobody else.
 bool Walk::is_callers_doing(const Hop& hop, StepRange range) const {
   const auto& [caller, service] = hop.pair;
   if (hop.cue != Cue::Time && hop.cue != Cue::ErrorReplies) return false;
   if (graph_.pairs.at(hop.pair).http || hop.change.now.timed == 0 || is_on_link(hop.change)) return false;
   if (change_at_onset(input_.events, caller, range.since) == nullptr || has_own_cause(service, range))
     return false;
+  if (graph_.pairs.at(hop.pair).turns.rises_in(range)) return true;
   return std::ranges::none_of(graph_.calls_to(service), [&](const PairWindows::value_type* other) {
     const HopChange change = other->second.history.compare(range);
     return other->first != hop.pair && (change.is_slower(3, 0.02F) || change.added_error_replies() > 0);

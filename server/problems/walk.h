@@ -25,6 +25,8 @@ class Walk {
   // The hops of the `previous` traces need less evidence, so that a problem does not move back and forth.
   Walk(const ProblemInput& input, CallGraph& graph, const Traces& previous);
 
+  // Whether these are slow turns of a service whose own callers are unharmed, or are harmed by its new code.
+  [[nodiscard]] bool is_side_effect(const Symptom& symptom) const;
   [[nodiscard]] Trace follow(const Symptom& symptom);
 
  private:
@@ -48,7 +50,7 @@ class Walk {
     std::optional<Harm> passed_on;
   };
 
-  [[nodiscard]] static Branch enter(Hop hop, const FailureReason& reason, StepRange range);
+  [[nodiscard]] Branch enter(Hop hop, const FailureReason& reason, StepRange range) const;
   // The dependencies that together explain the harm, best first.
   const std::vector<Branch>& branches(const std::string& service, const Harm& harm);
   [[nodiscard]] Excess excess_at(const std::string& service, StepRange range);

@@ -107,7 +107,7 @@ TEST_CASE("clues: a check that fails on all instances is named with the change b
   for (int i = 0; i < 4; ++i) mesh.step_of(calls);
   REQUIRE_EQ(mesh.problems.size(), 1U);
   EXPECT_EQ(mesh.problems[0].cause,
-            "All 3 instances of mail fail the same check. This began after a change: New timeout.");
+            "All 3 instances of mail fail the same check. This began just after a change: New timeout.");
 }
 
 TEST_CASE("clues: a doctor finding explains only the calls of its host") {

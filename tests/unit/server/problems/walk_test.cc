@@ -121,6 +121,11 @@ TEST_CASE("walk: a service's own time is not blamed on its dependencies") {
     REQUIRE_EQ(shop.run(90), 0U);
     shop.own_time = 1, shop.requests = 10;
   }
+  SUBCASE("its new version sends slow queries") {
+    shop.restart("b", "api");
+    shop.db_time = 0.6;
+    expected = "just after instance b/api-b was restarted";
+  }
   SUBCASE("their agents are older") {
     shop.timed = false;
     shop.db_time = 1.3;
@@ -164,6 +169,22 @@ TEST_CASE("walk: error replies explain a caller's errors, but alone raise no pro
     shop.failed = 15;
     EXPECT(names(shop.problem(), "just after instance b/api-b was restarted"));
   }
+}
+
+TEST_CASE("walk: a full disk explains the errors of a database whose replies are not measured") {
+  Shop shop;
+  shop.adjust = [](model::TrafficStep& traffic) {
+    traffic.pairs[0].counts[model::TrafficColumn::Replies] = 0;
+  };
+  shop.run(3);
+  shop.run_short("c", "", Resource::DiskSpace, 1);
+  for (const char* host : {"a", "c"}) shop.deregister(host, "api");
+  for (const char* host : {"a", "c"}) shop.deregister(host, "web");
+  shop.run(6);
+  shop.failed = 15;
+  const model::Problem problem = shop.problem();
+  EXPECT_EQ(problem.service, "db");
+  EXPECT_EQ(problem.resource, "disk-space");
 }
 
 TEST_CASE("walk: a crash loop is explained by the kills for lack of memory") {
@@ -256,6 +277,25 @@ TEST_CASE("walk: a host is blamed only on its measurements") {
       EXPECT(problem.actions.at(0).text.ends_with("roll it back."));
     }
   }
+}
+
+TEST_CASE("walk: a throttled neighbor does not make a host short of CPU") {
+  Shop shop;
+  for (const char* service : {"", "jobs"}) shop.run_short("b", service, Resource::Cpu, 0.8);
+  shop.run_short("b", "jobs", Resource::CpuQuota, 1);
+  shop.run_short("b", "api", Resource::Cpu, 0.3);
+  shop.own_time = 1;
+  EXPECT_EQ(shop.problem().rule, "unknown");
+}
+
+TEST_CASE("walk: a database that makes its caller's checks fail is listed first") {
+  Shop shop;
+  for (const char* host : {"a", "b", "c"}) shop.set_check(host, "api", CheckStatus::Critical);
+  Calls calls{calls_of("web", "api", 30), shop.turns("api", "db", 6, 2)};
+  calls[0].host.clear();
+  calls[0].reason = "NO_HEALTHY_INSTANCE";
+  for (int i = 0; i < 4; ++i) shop.step_of(calls);
+  EXPECT_EQ(shop.problems.at(0).service, "db");
 }
 
 TEST_CASE("walk: a cycle leads to the dependency that leaves it") {
