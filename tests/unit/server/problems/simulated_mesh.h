@@ -118,7 +118,9 @@ class Mesh {
   // The fault begins 3 s into a step and lasts through the next one.
   model::Problem incident(const Fault& fault) {
     REQUIRE(step(fault, 9).empty());
-    REQUIRE_EQ(step(fault).size(), 1U);
+    step(fault);
+    CAPTURE(problems.at(0).cause + " | " + problems.back().cause);
+    REQUIRE_EQ(problems.size(), 1U);
     return problems[0];
   }
 

@@ -257,11 +257,14 @@ TEST_CASE("walk: a host is blamed only on its measurements") {
     for (const char* host : {"a", "b", "c"})
       for (const char* service : {"", "web", "api", "db", "mail"})
         mesh.run_short(host, service, Resource::Cpu, 0.9);
+    mesh.extra_calls = {calls_of("jobs", "edge", 30)};
+    mesh.extra_calls[0].host = "c";
+    mesh.extra_calls[0].reason = "HOST_TIMEOUT";
     const model::Problem problem = mesh.incident([](Call& call) {
       call.took = 2;
       if (call.destination == "mail") call.host = "b", call.reason = "HOST_TIMEOUT";
     });
-    EXPECT(names(problem, "Lack of CPU on host"));
+    EXPECT(names(problem, "Lack of CPU on host a, b and c"));
     EXPECT_FALSE(advises(problem, "firewall"));
   }
   SUBCASE("two services are deployed there, and return 401") {
