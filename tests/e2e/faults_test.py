@@ -7,7 +7,15 @@
 import functools
 import sys
 
-from faults import applications, files, gateways, membership, network, policy, resources  # noqa: F401 (cases)
+from faults import (  # noqa: F401 (register cases)
+    applications,
+    files,
+    gateways,
+    membership,
+    network,
+    policy,
+    resources,
+)
 from faults.lab import CASES, Lab
 from mesh import run_steps
 

@@ -83,8 +83,8 @@ class Unit:
             (folder / ("memory.swappiness" if self.hybrid else "memory.swap.max")).write_text("0")
 
     def limit_cpu(self, microseconds):
-        path = f"{self.groups[1].folder}/cpu.cfs_quota_us" if self.hybrid else f"{self.groups[0].folder}/cpu.max"
-        Path(path).write_text(str(microseconds))
+        group, name = (self.groups[1], "cpu.cfs_quota_us") if self.hybrid else (self.groups[0], "cpu.max")
+        Path(group.folder, name).write_text(str(microseconds))
 
 
 @case("resources")
@@ -111,14 +111,18 @@ def application_throttled_by_its_cpu_quota(lab):
     with contextlib.ExitStack() as cleanup:
         unit = Unit(lab, cleanup, "busy", 8091)
         lab.expect_response("http://busy.mesh:8091/", "status=200")
-        calls = "for i in $(seq 1500); do curl -so /dev/null -m 10 http://busy.mesh:8091/; sleep 0.2; done"
-        for number in range(2):
-            client = lab.a.host.start(["sh", "-c", calls], f"client-{number}")
-            cleanup.callback(client.stop, signal.SIGTERM)
+        done = Path(lab.a.host.path("done"))
+        calls = 'until [ -e "$0" ]; do curl -so /dev/null -m 30 http://busy.mesh:8091/; sleep 0.2; done'
+        clients = [lab.a.host.start(["sh", "-c", calls, done], f"client-{number}") for number in range(2)]
         time.sleep(140)  # the agent and the leader need a healthy past
         unit.limit_cpu(2000)
 
         def throttled():
-            return [problem for problem in json.loads(lab.meshctl(lab.a, "problems", "--json")[1])["Problems"]
+            problems = json.loads(lab.meshctl(lab.a, "problems", "--json")[1])["Problems"]
+            return [problem for problem in problems
                     if problem["Service"] == "busy" and problem.get("Resource") == "cpu-quota"]
         lab.diagnosis = wait_until("a problem that names the quota", throttled, SLOW_PATIENCE, 2)[0]["Cause"]
+        unit.limit_cpu(1_000_000)
+        done.touch()
+        for client in clients:  # doctor would report a call that the application's exit cuts short
+            client.process.wait(PATIENCE)
