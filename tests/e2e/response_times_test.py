@@ -31,7 +31,8 @@ class ResponseTimes:
         self.client.be_first("allow")
         self.postgresql = PostgreSQL(self.databases).start()
         self.redis = Redis(self.databases).start()
-        self.databases.add_service_file("all", "services: [{name: db, port: 5432}, {name: cache, port: 6379}]")
+        for name, port in (("db", 5432), ("cache", 6379)):
+            self.databases.add_service_file(name, f"services: [{{name: {name}, port: {port}}}]")
         self.databases.enter(self.client)
         eventually("Redis responds", lambda: self.redis_cli("PING", check=False) == "PONG")
         eventually("PostgreSQL responds", lambda: self.sql("SELECT 1") == "1")
@@ -48,8 +49,8 @@ class ResponseTimes:
 
     def metric(self, name, *labels):
         lines = self.client.http.call("GET", "/metrics")[2].decode().split("\n")
-        return sum(float(line.split()[-1]) for line in lines
-                   if line.startswith(f"meshd_proxy_{name}{{") and all(f'"{label}"' in line for label in labels))
+        series = [line for line in lines if line.startswith(f"meshd_proxy_{name}{{")]
+        return sum(float(line.split()[-1]) for line in series if all(f'"{text}"' in line for text in labels))
 
     def growth(self, service, action):
         """The turns, successful replies and error replies that the action causes."""
@@ -78,22 +79,25 @@ class ResponseTimes:
         expect(grown[1:] == [0, 1], f"a failed login: {grown}")
 
     def own_tls_is_not_measured(self):
-        key, certificate = (os.path.join(self.postgresql.folder, "cluster", f"server.{end}") for end in ("key", "crt"))
-        self.databases.host.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
-                                 "-nodes", "-subj", "/CN=db", "-keyout", key, "-out", certificate], user="postgres")
+        path = os.path.join(self.postgresql.folder, "cluster", "server")
+        command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+                   "-nodes", "-subj", "/CN=db", "-keyout", f"{path}.key", "-out", f"{path}.crt"]
+        self.databases.host.run(command, user="postgres")
         self.sql("ALTER SYSTEM SET ssl = on", "SELECT pg_reload_conf()")
         eventually("PostgreSQL accepts TLS", lambda: self.sql("SELECT 1", options="sslmode=require") == "1")
         grown = self.growth("db", lambda: self.sql("SELECT 1/0", options="sslmode=require"))
         expect(grown[0] >= 3 and grown[1:] == [0, 0], f"turns, replies and errors: {grown}")
 
     def host_figures(self, holds):
-        groups = self.client.http.json("/v1/mesh/traffic/history", since="10s", destination="db", by="host")["Groups"]
+        history = self.client.http.json("/v1/mesh/traffic/history", since="10s", destination="db", by="host")
+        groups = history["Groups"]
         return groups and holds(groups[0]) and groups[0]
 
     def history_separates_the_server_from_the_network(self):
         script = self.client.host.path("queries.sql")
         with open(script, "w") as out:
-            out.write(f"SELECT pg_sleep({QUERY_TIME});\nSELECT pg_sleep({QUERY_TIME}), 1 / (random() * 0)::int;\n" * 1000)
+            query = f"SELECT pg_sleep({QUERY_TIME})"
+            out.write(f"{query};\n{query}, 1 / (random() * 0)::int;\n" * 1000)
         with HostLink(self.network, self.databases.host) as link:
             session = self.client.host.start([*self.psql("sslmode=disable"), "-f", script], "psql")
             slow = wait_until("a slow server on a fast network", lambda: self.host_figures(
@@ -103,7 +107,8 @@ class ResponseTimes:
             far = wait_until("the round trip of the same connection rises", lambda: self.host_figures(
                 lambda host: ROUND_TRIP <= host.get("RoundTrip", 0) < 2 * ROUND_TRIP), 90, pause=0.5)
             session.stop(signal.SIGKILL)
-        expect(self.metric("round_trip_seconds_count", self.databases.name) >= 2, "the metric lacks the round trips")
+        samples = self.metric("round_trip_seconds_count", self.databases.name)
+        expect(samples >= 2, f"the metric has {samples} round trips")
         return f"{slow}, then {far}"
 
     def stop(self):

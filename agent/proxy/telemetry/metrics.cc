@@ -161,22 +161,22 @@ ProxyMetrics::ProxyMetrics(MetricRegistry& registry)
           "meshd_proxy_ingress_accepted_total",
           "External connections that passed a stage: proxy_header, tls (the handshake or ClientHello) or http (the first request).",
           {"source", "listener", "stage"}})),
-      gateway_requests(registry.counters(expiring(
+      gateway{.requests = registry.counters(expiring(
           "meshd_gateway_requests_total",
           "HTTP requests by gateway, backend and result. The destination is GATEWAY:PORT if a request had no backend.",
-          {"source", "destination", "result"}))),
-      gateway_seconds(registry.histograms(expiring(
+          {"source", "destination", "result"})),
+        .seconds = registry.histograms(expiring(
           "meshd_gateway_request_seconds",
           "Time from the HTTP request headers to the end of the response, by gateway and backend.",
-          {"source", "destination"}), HistogramScale::latency())),
-      gateway_sent_bytes(registry.counters(expiring(
+          {"source", "destination"}), HistogramScale::latency()),
+        .sent_bytes = registry.counters(expiring(
           "meshd_gateway_sent_bytes_total",
           "Bytes of HTTP request bodies, by gateway and backend.",
-          {"source", "destination"}))),
-      gateway_received_bytes(registry.counters(expiring(
+          {"source", "destination"})),
+        .received_bytes = registry.counters(expiring(
           "meshd_gateway_received_bytes_total",
           "Bytes of HTTP response bodies, by gateway and backend.",
-          {"source", "destination"}))),
+          {"source", "destination"}))},
       udp_datagrams(registry.counters(pairs("meshd_proxy_udp_datagrams_total", "UDP datagrams that entered or left a tunnel, by kind: sent or reply.", {"kind"}))),
       udp_dropped(registry.counters(pairs("meshd_proxy_udp_dropped_total", "UDP datagrams that were dropped, by reason code. Outbound includes the drops that the destination reported.", {"reason"}))),
       udp_flows(registry.gauges({.name = "meshd_proxy_udp_flows",
@@ -217,9 +217,9 @@ void WorkerMetrics::tcp_call(Direction direction, const std::string& source, con
 void WorkerMetrics::gateway_request(const std::string& gateway, const std::string& backend, const GatewayRequestEnd& end) {
   backend_key_.assign(gateway).append(1, '\0').append(backend).append(1, static_cast<char>(end.result));
   const BackendHandles& handles = remembered(backends_, backend_key_, [&] {
-    return BackendHandles{metrics_.gateway_requests.with({gateway, backend, enum_text(end.result)}),
-                          metrics_.gateway_seconds.with({gateway, backend}),
-                          {metrics_.gateway_sent_bytes.with({gateway, backend}), metrics_.gateway_received_bytes.with({gateway, backend})}};
+    return BackendHandles{metrics_.gateway.requests.with({gateway, backend, enum_text(end.result)}),
+                          metrics_.gateway.seconds.with({gateway, backend}),
+                          {metrics_.gateway.sent_bytes.with({gateway, backend}), metrics_.gateway.received_bytes.with({gateway, backend})}};
   });
   handles.requests.add();
   handles.seconds.observe(end.took);

@@ -33,6 +33,14 @@ inline constexpr Duration kSeriesExpiry = hours(1);      // a series that nothin
 
 class TurnHandles;
 
+// By source and destination, which is the backend.
+struct GatewayMetrics {
+  CounterFamily requests;  // also by result
+  HistogramFamily seconds;
+  CounterFamily sent_bytes;
+  CounterFamily received_bytes;
+};
+
 struct ProxyMetrics {
   explicit ProxyMetrics(MetricRegistry& registry);
 
@@ -71,10 +79,7 @@ struct ProxyMetrics {
   CounterFamily inbound_limited;     // source, destination
   CounterFamily client_limited;      // source, listener, limit
   CounterFamily ingress_accepted;    // source, listener, stage
-  CounterFamily gateway_requests;        // source, destination: the backend; result
-  HistogramFamily gateway_seconds;       // source, destination
-  CounterFamily gateway_sent_bytes;      // source, destination
-  CounterFamily gateway_received_bytes;  // source, destination
+  GatewayMetrics gateway;
   CounterFamily udp_datagrams;       // direction, source, destination, kind
   CounterFamily udp_dropped;         // direction, source, destination, reason
   GaugeFamily udp_flows;             // direction
