@@ -21,7 +21,7 @@ agent_proxy_lib = static_library('agent_proxy',
   'listeners/connection_table.cc', 'listeners/handover.cc', 'listeners/listener_manager.cc', 'snapshot/request_limits.cc', 'snapshot/socket_guard.cc', 'snapshot/socket_place.cc', 'transport/listener_guard.cc', 'listeners/direct.cc', 'http/exposed_paths.cc',
   'udp/delivery.cc', 'udp/flow_table.cc', 'udp/inbound_tunnel.cc', 'udp/meter.cc', 'udp/pacer.cc', 'udp/router.cc', 'udp/tunnel.cc',
   'udp/context.cc', 'udp/port_file.cc', 'udp/ports.cc', 'udp/udp_handover.cc',
-  'telemetry/link_probes.cc', 'telemetry/reply_reader.cc', 'telemetry/turn_clock.cc', 'telemetry/turn_meter.cc',
+  'telemetry/handshake_table.cc', 'telemetry/link_probes.cc', 'telemetry/reply_reader.cc', 'telemetry/turn_clock.cc', 'telemetry/turn_meter.cc',
   'http/call/captured_call.cc', 'probe/port_watch.cc', 'probe/refusal_tracker.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, cpp_args: profile_args, dependencies: [base, model, net, federation, shared_pch])
 agent_proxy = declare_dependency(link_with: agent_proxy_lib, include_directories: root, dependencies: [base, model, net, federation])

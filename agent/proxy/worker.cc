@@ -7,7 +7,8 @@ Worker::Worker(net::Loop& loop, const WorkerOptions& options, const ListenerOpti
     : reports_panics_(listening.primary),
       context_(loop, options, pool, proof, budgets, metrics,
                [this](PooledConnection connection, ByteView data) { listeners_.accept_pooled(std::move(connection), data); }),
-      listeners_(connections_, listening) {
+      listeners_(connections_, listening),
+      link_probes_(loop, context_.call_tally().links(), budgets.handshakes) {
   context_.socket_guard() = SocketGuard(listening.reserved_paths);
 }
 
@@ -55,6 +56,7 @@ std::vector<model::PairCounts> Worker::take_calls() {
     context_.http().sample_links(tally.links());
     context_.tcp_pool().sample_links(tally.links());
   }
+  link_probes_.collect();
   std::vector<model::PairCounts> pairs = tally.take(*context_.snapshot());
   for (const CalledHost& host : tally.links().called())
     if (host.round_trip) context_.metrics().families().round_trips.with({host.name}).observe(*host.round_trip);

@@ -44,7 +44,7 @@ class Worker {
   ListenerManager listeners_;
   Handover handover_{connections_};
   PathProbes probes_{context_};
-  LinkProbes link_probes_{context_.loop(), context_.call_tally().links()};
+  LinkProbes link_probes_;
   std::unique_ptr<UdpRouter> udp_;
   std::unique_ptr<UdpHandover> udp_handover_;
   std::unique_ptr<RefusalTracker> refusals_;

@@ -18,6 +18,7 @@
 #include "agent/proxy/limits/cluster_rates.h"
 #include "agent/proxy/limits/idle_connections.h"
 #include "agent/proxy/limits/ingress_client.h"
+#include "agent/proxy/telemetry/handshake_table.h"
 #include "agent/proxy/telemetry/call_tally.h"
 #include "agent/proxy/telemetry/call_watch.h"
 #include "agent/proxy/telemetry/canary_tally.h"
@@ -68,6 +69,7 @@ struct SharedBudgets {
   RecentFailures failures;
   TlsFailures tls_failures;
   SessionTable sessions;
+  HandshakeTable handshakes;
   std::atomic<std::size_t> udp_sockets = 0;
   std::shared_ptr<UdpPorts> udp_ports;  // set by Proxy
   std::shared_ptr<Taps> taps = std::make_shared<Taps>();

@@ -28,7 +28,7 @@ Counted count_replies(ReplyReader reader, ByteView input, std::size_t piece) {
       const ByteView data = part.substr(0, piece);
       part.remove_prefix(data.size());
       if (client) reader.on_client(data);
-      if (client && reader.expects_no_prompt_reply(data)) CHECK(reader.is_redis() || reader.is_postgres());
+      if (client && reader.expects_no_prompt_reply(data)) CHECK(data[0] == '*' || data[0] == 'X');
       const ReplyCounts counts = client ? ReplyCounts() : reader.on_server(data);
       CHECK(counts.errors <= counts.replies && counts.replies <= data.size());
       out.replies += counts.replies;

@@ -486,6 +486,9 @@ void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteS
   make_relay(std::move(source), std::move(destination), before.relay.idle, before.relay.half_close);
   if (turns_) turns_->resume(before.turns, worker_.loop().turn_began());
   if (before.called) tried_ = called_endpoint(*before.called);
+  tallied_sent_ = before.relay.sent;
+  tallied_received_ = before.relay.received;
+  if (tried_ && peer_) worker_.call_tally().links().adopt({source_, destination_, tried_->node_id.text()}, relay_->destination_socket());
   tally_open();
   relay_->go_on(before.relay);
 }

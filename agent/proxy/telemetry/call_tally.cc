@@ -115,9 +115,9 @@ void CallTally::count(const TalliedCall& call) {
   const std::size_t bucket = end.http ? traffic_latency_bucket(end.took) : kBuckets;
   const auto add = [&](Counts& counts, Duration tallied) {
     counts.add(error, bucket);
-    if (!end.http || end.took > kTimedRequestMax) return;
+    if (!call.waited || *call.waited > kTimedRequestMax) return;
     ++counts.times.timed;
-    counts.times.time += std::max(end.took - tallied, Duration{});
+    counts.times.time += std::max(*call.waited - tallied, Duration{});
   };
   add(pair->total, call.tallied);
   pair->has_direct_calls = pair->has_direct_calls || call.direct;

@@ -19,7 +19,7 @@ inline constexpr std::size_t kTalliedValuesMax = 64;      // per pair and other 
 inline constexpr std::size_t kTalliedRowsMax = 16'384;    // per worker
 
 inline constexpr Duration kStuckCallTime = seconds(5);       // without response headers
-inline constexpr Duration kTimedRequestMax = minutes(5);     // a longer request is a stream, and is not timed
+inline constexpr Duration kTimedRequestMax = minutes(5);     // a longer wait is not timed
 inline constexpr std::size_t kTalliedConnectionsMax = 8192;  // inspected per worker and report
 
 // The instance that a call or an attempt went to. Empty if there was none.
@@ -46,8 +46,9 @@ struct TalliedCall {
   bool via_gateway = false;
   std::uint64_t sent = 0;
   std::uint64_t received = 0;
-  bool direct = false;  // to a direct port, so no source agent counts it
-  Duration tallied{};   // the part of its time that count_in_flight() has had
+  bool direct = false;               // to a direct port, so no source agent counts it
+  std::optional<Duration> waited{};  // HTTP: from the end of the request to the response headers
+  Duration tallied{};                // the part of it that count_in_flight() has had
 };
 
 // A connection to a direct port that has ended. The bytes of HTTP requests are counted with those.

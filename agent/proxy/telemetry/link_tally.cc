@@ -37,6 +37,10 @@ void LinkTally::add(const TalliedLink& link, int socket, const net::PathSample& 
   host.longest = std::max(host.longest, path.average);
 }
 
+void LinkTally::adopt(const TalliedLink& link, int socket) {
+  sockets_[socket] = {link_key(link), net::sample_path(socket).segments, report_};
+}
+
 void LinkTally::add_handshake(const std::string& node_id, Duration round_trip) {
   hosts_[node_id].handshake = round_trip;
 }

@@ -34,6 +34,8 @@ class LinkTally {
  public:
   void sample(const TalliedLink& link, int socket);
   void add(const TalliedLink& link, int socket, const net::PathSample& path);
+  // For a socket from another process, which has reported its past.
+  void adopt(const TalliedLink& link, int socket);
   void add_handshake(const std::string& node_id, Duration round_trip);
   // The growth since the previous report. Each link's is returned once.
   [[nodiscard]] net::SentSegments take(const TalliedLink& link);

@@ -247,7 +247,7 @@ void WorkerMetrics::set_up(Direction direction, Duration took) const { side(dire
 void WorkerMetrics::forget_handles() {
   pairs_.clear();
   http_.clear();
-  turns_.clear();
+  std::erase_if(turns_, [](const auto& entry) { return entry.second.use_count() == 1; });  // the others have TurnHabits in use
   closed_.clear();
   tcp_calls_.clear();
   audited_.clear();
@@ -267,6 +267,7 @@ std::shared_ptr<HttpHandles> WorkerMetrics::http(Direction direction, const std:
 }
 
 std::shared_ptr<TurnHandles> WorkerMetrics::turns(Direction direction, const std::string& source, const std::string& destination) {
+  if (turns_.size() >= kPairHandlesMax) std::erase_if(turns_, [](const auto& entry) { return entry.second.use_count() == 1; });
   return remembered(turns_, key_of(direction, source, destination),
                     [&] { return std::make_shared<TurnHandles>(metrics_, direction, source, destination); });
 }

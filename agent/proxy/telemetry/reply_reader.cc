@@ -19,10 +19,10 @@ constexpr std::string_view kPostgresTerminate("X\0\0\0\4", 5);
 
 constexpr std::uint8_t kRedisDigitsMax = 10;
 constexpr std::uint8_t kRedisNegative = 0x80;  // in length_, for the "-1" of RESP2's null
-// A replica acknowledges with REPLCONF, which gets no reply.
+// A replica acknowledges with REPLCONF, which gets no reply, and CLIENT can turn replies off.
 constexpr auto kRedisBlockingCommands = std::to_array<std::string_view>(
     {"blpop", "brpop", "brpoplpush", "blmove", "blmpop", "bzpopmin", "bzpopmax", "bzmpop", "xread",
-     "xreadgroup", "wait", "waitaof", "replconf"});
+     "xreadgroup", "wait", "waitaof", "replconf", "client"});
 
 bool is_decimal_digit(char byte) { return byte >= '0' && byte <= '9'; }
 
@@ -77,7 +77,7 @@ bool begins_blocking_command(ByteView data) {
   data.remove_prefix(at);
   const auto same_letter = [](char lower, char byte) { return lower == (byte | 0x20); };
   const int first = data[0] | 0x20;
-  if (first != 'b' && first != 'x' && first != 'w' && first != 'r') return false;
+  if (first != 'b' && first != 'x' && first != 'w' && first != 'r' && first != 'c') return false;
   return std::ranges::any_of(kRedisBlockingCommands, [&](std::string_view name) {
     return data.size() > name.size() && data[name.size()] == '\r' &&
            std::equal(name.begin(), name.end(), data.begin(), same_letter);
@@ -103,7 +103,7 @@ ReplyReader::Saved ReplyReader::save() const {
 }
 
 bool ReplyReader::expects_no_prompt_reply(ByteView data) const {
-  return is_redis() ? begins_blocking_command(data) : is_postgres() && data == kPostgresTerminate;
+  return is_postgres() ? data == kPostgresTerminate : begins_blocking_command(data);
 }
 
 // ---- recognizing the protocol ----

@@ -35,7 +35,7 @@ class ReplyReader {
   [[nodiscard]] bool is_postgres() const { return step_ >= Step::PostgresType && step_ < Step::RedisType; }
   [[nodiscard]] bool is_redis() const { return step_ >= Step::RedisType; }
   // Whether `data` begins with a message to which no prompt reply is due: one of Redis's blocking commands,
-  // or PostgreSQL's Terminate. It sees only a command whose name is within `data`.
+  // or PostgreSQL's Terminate. It sees a command whose name is within `data`, even after it has stopped.
   [[nodiscard]] bool expects_no_prompt_reply(ByteView data) const;
 
  private:

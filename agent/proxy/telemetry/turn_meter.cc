@@ -62,6 +62,9 @@ TurnState TurnMeter::hand_over(MonoTime now) {
   TurnState state;
   state.reader.assign(saved.begin(), saved.end());
   state.waited = clock_.waited(now, rule());
+  const TurnHabits& habits = handles_->habits();
+  state.responds = habits.responds;
+  state.one_way = std::max(habits.one_way_until - now, Duration{});
   clock_.hand_over();
   return state;
 }
@@ -71,6 +74,11 @@ void TurnMeter::resume(const std::optional<TurnState>& state, MonoTime now) {
   if (!state || state->reader.size() != saved.size()) return reader_.stop();
   std::ranges::copy(state->reader, saved.begin());
   reader_ = ReplyReader(saved);
+  TurnHabits& habits = handles_->habits();
+  habits.responds = habits.responds || state->responds;
+  if (state->one_way > Duration{})
+    habits.one_way_until =
+        std::max<MonoTime>(habits.one_way_until, now + std::min(state->one_way, kOneWayRemembered));
   if (state->waited) clock_.resume(now, *state->waited);
 }
 

@@ -4,6 +4,19 @@
 #include "agent/proxy/worker_context.h"
 
 namespace mesh::proxy {
+namespace {
+
+// The bodies' time depends on the client, so it is excluded. None if the request was never complete.
+std::optional<Duration> waited_for_response(const HttpCall& call, const model::CallEnd& end) {
+  MonoTime until = call.record().arrived_at() + end.took;
+  const MonoTime answered = call.current().answered;
+  const bool has_headers = end.responded && answered > call.record().arrived_at();
+  if (has_headers) until = std::min(until, answered);
+  if (!call.has_whole_request()) return std::nullopt;
+  return std::max(until - call.record().received_at(), Duration{});
+}
+
+}  // namespace
 
 model::CallEnd call_end(const HttpCalls& calls, const HttpCall& call, model::ReasonCode reason,
                         Duration took) {
@@ -57,7 +70,7 @@ void tally_call(const HttpCalls& calls, const HttpCall& call, const model::CallE
   calls.worker().call_tally().count({from.source, via_gateway ? *instance.service : from.destination, end,
                                      result, instance, instances.subset(), call.request().path, via_gateway,
                                      call.sent(), call.received(), from.direct != nullptr,
-                                     call.record().tallied()});
+                                     waited_for_response(call, end), call.record().tallied()});
 }
 
 void tally_if_waiting(const HttpCalls& calls, HttpCall& call) {
@@ -65,7 +78,7 @@ void tally_if_waiting(const HttpCalls& calls, HttpCall& call) {
   const MonoTime now = calls.worker().loop().now();
   const bool stuck = now - call.record().received_at() >= kStuckCallTime;
   const Duration waited =
-      call.record().tally_until(std::min(now - call.record().arrived_at(), kTimedRequestMax));
+      call.record().tally_until(std::min(now - call.record().received_at(), kTimedRequestMax));
   if (!stuck && waited == Duration{}) return;
   const HttpOrigin& from = calls.origin();
   calls.worker().call_tally().count_in_flight(

@@ -122,6 +122,7 @@ TEST_CASE("a hot restart keeps the open turn, the position in a reply and the in
   const model::PairCounts pair = reported(two, successor);
   EXPECT_EQ(pair.counts[TrafficColumn::Turns], 1U);
   EXPECT_EQ(sliced(pair, TrafficDimension::Instance, SliceCount::Replies), 2U);
+  EXPECT_EQ(sliced(pair, TrafficDimension::Instance, SliceCount::Sent), 0U);  // not the predecessor's bytes
   EXPECT_EQ(sliced(pair, TrafficDimension::Instance, SliceCount::ErrorReplies), 1U);
 }
 
@@ -168,13 +169,18 @@ TEST_CASE("a link's sockets show the round trip only while their average confirm
 TEST_CASE("a handshake measures the round trip to a listening port, and nothing for a closed one") {
   TwoHosts two;
   LinkTally links;
-  LinkProbes probes(two.loop, links, Duration{});
+  HandshakeTable table;
+  LinkProbes probes(two.loop, links, table, Duration{});
   const CalledHost open{"open", "b", two.b.proxy->inbound_address().address()};
   const CalledHost closed{"closed", "c", {open.address.ip, 1}};
   for (const CalledHost& host : {open, closed}) EXPECT(!links.round_trip(host));
   links.end_report();
   probes.schedule();
-  REQUIRE(two.until([&] { return links.round_trip(open).has_value(); }));
+  EXPECT(!table.claim("open", two.loop.now()));  // as another worker would
+  REQUIRE(two.until([&] { return table.recent("open", two.loop.now()).has_value(); }));
+  probes.collect();
+  EXPECT(links.round_trip(open).has_value());
+  EXPECT(!table.recent("open", two.loop.now() + 2 * model::kTrafficStep));
   EXPECT(!links.round_trip(closed));
 }
 

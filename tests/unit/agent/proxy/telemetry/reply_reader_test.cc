@@ -131,6 +131,9 @@ TEST_CASE("replies: blocking commands and Terminate expect no prompt reply") {
   for (const char* other :
        {"*2\r\n$8\r\nBITCOUNT\r\n", "*2\r\n$3\r\nGET\r\n$5\r\nBRPOP\r\n", "*3\r\n$5\r\n", ""})
     EXPECT(!redis.expects_no_prompt_reply(other));
+  EXPECT(redis.expects_no_prompt_reply("*3\r\n$6\r\nCLIENT\r\n$5\r\nREPLY\r\n$3\r\nOFF\r\n"));
+  redis.stop();  // as a replica's full sync does
+  EXPECT(redis.expects_no_prompt_reply("*3\r\n$8\r\nREPLCONF\r\n"));
   ReplyReader postgres;
   EXPECT(!postgres.expects_no_prompt_reply(message('X')));
   postgres.on_client(kStartup);
