@@ -731,7 +731,7 @@ class SymptomDiagnosis {
     if (!problem_.rule.in({"unknown", "timeout", "stalled", "error-replies", "reconnects", "instance"}))
       return;
     account_for_dependencies(problem_, located_, context_);
-    if (hop_.waits) problem_.cause += " " + calm_resources(context_.input, shortage_query());
+    if (hop_.waits) name_calm_resources(problem_, context_.input, shortage_query());
     const char* suspects = !hop_.waits    ? "errors"
                            : symptom_.tcp ? "locks and slow queries"
                                           : "locks, exhausted pools and slow calls outside the mesh";

@@ -76,11 +76,12 @@ bool HopChange::is_slower(float factor, float floor) const {
 }
 
 float HopChange::added_wait() const {
-  if (!is_slower(1.3F, 0)) return 0;
   const float added = now.per_second(now.waited - now.timed * before.mean());
   // A long poll always waits, so the mean also rises if the other calls merely become fewer.
   const float usual = before.per_second(before.waited);
-  return usual < kAlwaysWaiting ? added : std::clamp(now.per_second(now.waited) - usual, 0.0F, added);
+  if (usual < kAlwaysWaiting) return is_slower(1.3F, 0) ? added : 0;
+  return is_slower(1.15F, 0) ? std::clamp(now.per_second(now.waited) - usual, 0.0F, std::max(0.0F, added))
+                             : 0;
 }
 
 float HopChange::delay_wait() const {

@@ -90,7 +90,7 @@ void HostLinks::add_round_trips(const model::TrafficStep& step) {
   if (std::ranges::none_of(round_trips_, [](const auto& link) { return link.second.raised > 0; })) return;
   for (const auto& [ends, link] : round_trips_) {
     for (const std::string& host : {ends.first, ends.second}) {
-      if (step.start - link.seen > kDelayKept) continue;
+      if (host.empty() || step.start - link.seen > kDelayKept) continue;
       Delay& delay = delays_[host];
       ++delay.links;
       if (link.raised > 0)
@@ -99,15 +99,15 @@ void HostLinks::add_round_trips(const model::TrafficStep& step) {
   }
 }
 
-void HostLinks::add_round_trip(std::pair<std::string, std::string> ends, float seconds, WallTime start) {
+void HostLinks::add_round_trip(std::pair<std::string, std::string> ends, float time, WallTime start) {
   if (round_trips_.size() >= kTimedLinksMax && !round_trips_.contains(ends)) return;
   RoundTrip& link = round_trips_.try_emplace(std::move(ends), RoundTrip{}).first->second;
-  if (start - link.last_usual > hours(24)) link.usual = seconds;
-  const bool raised = seconds >= std::max(2 * link.usual, link.usual + kDelayFloor);
-  if (!raised) link.usual += (seconds - link.usual) / 10;
+  if (start - link.last_usual > hours(24)) link.usual = time;
+  const bool raised = time >= std::max(2 * link.usual, link.usual + kDelayFloor);
+  if (!raised) link.usual += (time - link.usual) / 10;
   link.seen = start;
   (raised ? link.last_raised : link.last_usual) = start;
-  if (raised || start - link.last_raised > kDelayKept) link.raised = raised ? seconds : 0;
+  if (raised || start - link.last_raised > kDelayKept) link.raised = raised ? time : 0;
 }
 
 std::optional<model::Problem> HostLinks::slowest(const std::set<std::string>& hosts) const {

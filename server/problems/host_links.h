@@ -51,7 +51,7 @@ class HostLinks {
   };
 
   void add_round_trips(const model::TrafficStep& step);
-  void add_round_trip(std::pair<std::string, std::string> link, float seconds, WallTime start);
+  void add_round_trip(std::pair<std::string, std::string> ends, float time, WallTime start);
   [[nodiscard]] model::Problem loss_problem(const std::string& host, const Loss& loss) const;
 
   std::map<std::string, Loss, std::less<>> losses_;  // by host, for both directions

@@ -93,7 +93,8 @@ class PlaceReports {
     // A host's shortage does no harm to an instance that is measured and has enough, unless it is general.
     const bool felt =
         !measures(instance, resource) || instance.empty() || shift(instance, resource, range) != nullptr;
-    return waiting >= 2 || (felt && host.now >= highest + kHostPressureMargin);
+    const bool exceeds = host.now >= highest + kHostPressureMargin;
+    return felt ? exceeds || waiting >= 2 : exceeds && waiting >= 2;
   }
 
   std::string node;
@@ -162,8 +163,9 @@ std::optional<Shortage> find_shortage(const ProblemInput& input, const ShortageQ
 void name_shortage(model::Problem& problem, const Shortage& shortage, bool caused) {
   const auto& [resource, shift, node, instance, host_wide] = shortage;
   const ResourceRule& rule = rule_of(resource);
-  const std::string place =
-      host_wide ? "Host " + node : fmt::format("Instance {} of {} on {}", instance, problem.service, node);
+  const std::string place = host_wide || resource == Resource::DiskSpace
+                                ? "Host " + node
+                                : fmt::format("Instance {} of {} on {}", instance, problem.service, node);
   const std::string cause =
       fmt::format(fmt::runtime(rule.cause), place, 100 * shift.now, 100 * shift.before, shift.where);
   problem.cause = cause + " " + problem.cause;
@@ -180,7 +182,7 @@ void name_shortage(model::Problem& problem, const Shortage& shortage, bool cause
   problem.title = fmt::format("Lack of {} on host {}", rule.noun, node);
 }
 
-std::string calm_resources(const ProblemInput& input, const ShortageQuery& query) {
+void name_calm_resources(model::Problem& problem, const ProblemInput& input, const ShortageQuery& query) {
   const std::vector<PlaceReports> places = reported_places(input, query);
   std::vector<std::string> calm;
   for (const Resource resource : {Resource::Cpu, Resource::Memory, Resource::Io}) {
@@ -192,8 +194,12 @@ std::string calm_resources(const ProblemInput& input, const ShortageQuery& query
     if (!places.empty() && places.size() < kShortagePlacesMax && std::ranges::all_of(places, has_enough))
       calm.emplace_back(rule_of(resource).noun);
   }
-  if (calm.empty()) return fmt::format("A lack of resources at {} cannot be ruled out.", query.service);
-  return fmt::format("{} has enough {}.", query.service, name_list(calm));
+  if (calm.empty()) {
+    problem.cause += fmt::format(" A lack of resources at {} cannot be ruled out.", query.service);
+    return;
+  }
+  problem.cause += fmt::format(" {} has enough {}.", query.service, name_list(calm));
+  for (const PlaceReports& place : places) problem.named_agents.push_back(place.node);
 }
 
 }  // namespace mesh::server

@@ -11,8 +11,9 @@ namespace {
 constexpr float kExplainedShare = 0.5F;
 constexpr float kFollowedBonus = 1.5F;
 constexpr float kBranchShareMin = 0.15F;
-constexpr float kQueueingWait = 0.7F;    // about one call is always waiting
-constexpr float kFailureWaitMin = 0.1F;  // seconds; no caller gives up sooner
+constexpr float kQueueingWait = 0.7F;     // about one call is always waiting
+constexpr float kFailureWaitMin = 0.1F;   // seconds; no caller gives up sooner
+constexpr float kHarmfulWaitMin = 0.05F;  // seconds per request
 constexpr std::size_t kTraceHopsMax = 32;
 constexpr std::array kFailureCues{Cue::Failures, Cue::ErrorReplies, Cue::Time, Cue::Absence, Cue::Reconnects};
 constexpr std::array kWaitCues{Cue::Time, Cue::Failures, Cue::Absence};
@@ -107,8 +108,9 @@ Walk::Branch Walk::enter(Hop hop, const FailureReason& reason, StepRange range) 
   const bool fails = hop.cue != Cue::Time && !gives_up;
   // A health check may test the dependencies, or queue behind requests that wait for them.
   const std::string& service = hop.pair.second;
-  const bool unhealthy = reason.has(ReasonTrait::NoInstance) && input_.catalog.has_service(service) &&
-                         !has_usable_instance(input_.catalog, service);
+  const bool unhealthy =
+      reason.has(ReasonTrait::NoInstance) && input_.catalog.has_service(service) &&
+      !(is_routed(input_.catalog, service) && has_usable_instance(input_.catalog, service));
   const bool reached =
       reason.empty() || gives_up || unhealthy || reason.code == ReasonCode::ResetByDestination;
   if (!reached || hop.cue == Cue::Absence || (!fails && is_on_link(hop.change)))
@@ -196,7 +198,9 @@ float Walk::share_of(const Hop& hop, const Harm& harm, const Excess& excess) con
       if (!now.is_timed()) return window.silent_part(harm.range.until) ? 1 : 0;
       const float wait = hop.change.added_wait();
       const bool suffices = !harm.fails || (wait >= kFailureWaitMin * harmed && hop.change.is_slower(3, 0));
-      const float share = harm.waits && suffices ? wait / std::max(0.01F, excess.wait) : 0;
+      const float share = harm.waits && suffices
+                              ? wait / std::max({0.01F, excess.wait, kHarmfulWaitMin * excess.requests})
+                              : 0;
       return can_fill_pool(hop.change) ? std::max(share, kExplainedShare + share / 2) : share;
     }
     case Cue::Absence: {

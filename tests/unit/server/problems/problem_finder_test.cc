@@ -220,29 +220,6 @@ TEST_CASE("problems: the latest route to a service is blamed, but not its deleti
   EXPECT(names(problem, "just after http-route login was created"));
 }
 
-TEST_CASE("problems: a dependency does not explain refused connections") {
-  Mesh mesh;
-  const Fault both = [](Call& call) {
-    if (call.destination == "db") call.status = 500;
-    if (call.destination == "api") call.reason = "CONNECT_REFUSED";
-  };
-  mesh.step(both);
-  REQUIRE_EQ(mesh.step(both).size(), 2U);
-  EXPECT_EQ(mesh.problems[0].service, "api");
-  EXPECT_EQ(mesh.problems[1].service, "db");
-}
-
-TEST_CASE("problems: a call cycle is one problem") {
-  Mesh mesh;
-  const Fault cycle = [](Call& call) {
-    if (call.destination == "db") call.destination = "web";
-    if (call.destination != "mail") call.status = 500;
-  };
-  mesh.step(cycle);
-  REQUIRE_EQ(mesh.step(cycle).size(), 1U);
-  EXPECT_EQ(mesh.problems[0].services.size(), 3U);
-}
-
 TEST_CASE("problems: a check must fail for 20 s, and a dead agent covers its services") {
   Mesh mesh;
   mesh.set_check("b", "db", CheckStatus::Critical);

@@ -112,6 +112,7 @@ TEST_CASE("walk: a service's own time is not blamed on its dependencies") {
   std::string expected = "Its calls to db and mail do not account for the added time.";
   SUBCASE("they are calm") { shop.own_time = 0.6; }
   SUBCASE("they are a little slower") { shop.own_time = 0.6, shop.db_time = 0.01; }
+  SUBCASE("its timeout has become too short") { shop.timeout = 0.02, shop.db_time = 0.01; }
   SUBCASE("it makes more calls per request") {
     shop.queries = 100;
     expected = "It calls db 100.0 times as often per request";
@@ -185,6 +186,7 @@ TEST_CASE("walk: a full disk explains the errors of a database whose replies are
   const model::Problem problem = shop.problem();
   EXPECT_EQ(problem.service, "db");
   EXPECT_EQ(problem.resource, "disk-space");
+  EXPECT(names(problem, "Host c lacks disk space: /var is 100% full."));
 }
 
 TEST_CASE("walk: a crash loop is explained by the kills for lack of memory") {
@@ -299,6 +301,29 @@ TEST_CASE("walk: a database that makes its caller's checks fail is listed first"
   calls[0].reason = "NO_HEALTHY_INSTANCE";
   for (int i = 0; i < 4; ++i) shop.step_of(calls);
   EXPECT_EQ(shop.problems.at(0).service, "db");
+}
+
+TEST_CASE("walk: a dependency does not explain refused connections") {
+  Mesh mesh;
+  const Fault both = [](Call& call) {
+    if (call.destination == "db") call.status = 500;
+    if (call.destination == "api") call.reason = "CONNECT_REFUSED";
+  };
+  mesh.step(both);
+  REQUIRE_EQ(mesh.step(both).size(), 2U);
+  EXPECT_EQ(mesh.problems[0].service, "api");
+  EXPECT_EQ(mesh.problems[1].service, "db");
+}
+
+TEST_CASE("walk: a call cycle is one problem") {
+  Mesh mesh;
+  const Fault cycle = [](Call& call) {
+    if (call.destination == "db") call.destination = "web";
+    if (call.destination != "mail") call.status = 500;
+  };
+  mesh.step(cycle);
+  REQUIRE_EQ(mesh.step(cycle).size(), 1U);
+  EXPECT_EQ(mesh.problems[0].services.size(), 3U);
 }
 
 TEST_CASE("walk: a cycle leads to the dependency that leaves it") {
