@@ -517,7 +517,7 @@ class SymptomDiagnosis {
 
   [[nodiscard]] std::string application_effect() const {
     const auto& [before, now] = hop_.change;
-    const bool timed = now.figures().time && hop_.change.is_slower(1.5F, 0);
+    const bool timed = now.figures().time && before.figures().time && hop_.change.is_slower(1.5F, 0);
     const std::string time =
         timed ? fmt::format("in {} instead of {}", rough_seconds(now.mean()), rough_seconds(before.mean()))
               : "slowly";

@@ -126,7 +126,8 @@ void account_for_dependencies(model::Problem& problem, const LocatedSymptom& loc
   const Hop& hop = located.hop();
   const float requests_before = hop.change.before.per_second(hop.change.before.timed);
   const float requests = hop.change.now.per_second(hop.change.now.timed);
-  std::vector<std::string> calm;
+  bool any_calm = false;  // unnamed, so that a viewer need not be able to read them
+  bool any_named = false;
   std::vector<std::string> unmeasured;
   for (const PairWindows::value_type* pair : context.graph.calls_from(service)) {
     const std::string& name = pair->first.second;
@@ -135,29 +136,37 @@ void account_for_dependencies(model::Problem& problem, const LocatedSymptom& loc
     const float usual_rate = before.per_second(before.timed) * requests / std::max(0.01F, requests_before);
     const float rate = now.per_second(now.timed);
     const float added = now.per_second(now.waited) - usual_rate * before.mean();
-    if (hop.waits && requests > 0 && rate > 2 * usual_rate && added >= hop.change.added_wait() / 4) {
-      problem.cause += before.steps == 0
+    const bool stopped = pair->second.idle_steps > 0;
+    const bool timed = before.figures().time && (now.figures().time || stopped);
+    const bool measured =
+        hop.waits ? timed : pair->second.http || now.replies > 0 || (before.replies > 0 && stopped);
+    const bool fails = now.error_share() > 2 * before.error_share() || change.added_error_replies() > 0;
+    if (hop.waits && now.figures().time && requests > 0 && rate > 2 * usual_rate &&
+        added >= hop.change.added_wait() / 4) {
+      problem.cause += usual_rate == 0
                            ? fmt::format(" It has begun to call {}, which takes {} per call.", name,
                                          rough_seconds(now.mean()))
                            : fmt::format(" It calls {} {:.1f} times as often per request as before.", name,
-                                         rate / std::max(0.01F, usual_rate));
-    } else if (hop.waits ? change.is_slower(3, 0.02F) : change.added_error_replies() > 0) {
+                                         rate / usual_rate);
+    } else if (fails || (hop.waits && change.is_slower(3, 0.02F))) {
       problem.cause += fmt::format(" Its calls to {} have also {}.", name,
-                                   hop.waits ? "become slower" : "begun to get errors");
+                                   fails ? "begun to get errors" : "become slower");
+    } else if (measured) {
+      any_calm = true;
+      continue;
     } else {
-      const bool measured = hop.waits ? before.timed > 0 && (now.is_timed() || pair->second.idle_steps > 0)
-                                      : pair->second.http || before.replies > 0;
-      (measured ? calm : unmeasured).push_back(name);
+      unmeasured.push_back(name);
     }
+    any_named = true;
     problem.named_services.push_back(name);
   }
-  if (!calm.empty())
-    problem.cause += fmt::format(" Its calls to {} do not account for {}.", name_list(calm),
-                                 hop.waits ? "the added time" : "the errors");
   if (!unmeasured.empty())
     problem.cause +=
         fmt::format(" The {} of {} {} not measured.", hop.waits ? "response time" : "error replies",
                     name_list(unmeasured), hop.waits ? "is" : "are");
+  if (any_calm)
+    problem.cause += fmt::format(" Its {}dependencies in the mesh do not account for {}.",
+                                 any_named ? "other " : "", hop.waits ? "the added time" : "the errors");
 }
 
 }  // namespace mesh::server

@@ -103,7 +103,7 @@ void HostLinks::add_round_trip(std::pair<std::string, std::string> ends, float t
   if (round_trips_.size() >= kTimedLinksMax && !round_trips_.contains(ends)) return;
   RoundTrip& link = round_trips_.try_emplace(std::move(ends), RoundTrip{}).first->second;
   if (start - link.last_usual > hours(24)) link.usual = time;
-  const bool raised = time >= std::max(2 * link.usual, link.usual + kDelayFloor);
+  const bool raised = time >= std::max(1.3F * link.usual, link.usual + kDelayFloor);
   if (!raised) link.usual += (time - link.usual) / 10;
   link.seen = start;
   (raised ? link.last_raised : link.last_usual) = start;
@@ -171,8 +171,9 @@ std::vector<model::Problem> HostLinks::packet_loss() const {
 model::Problem HostLinks::loss_problem(const std::string& host, const Loss& loss) const {
   std::vector<std::string> hosts{host};  // and the other ends that are as bad
   for (const auto& [name, other] : losses_)
-    if (other.own < other.retransmits / 2 && std::abs(other.score() - loss.score()) <= loss.score() / 10)
-      add_name(hosts, name);
+    if (name != host && hosts.size() < kLossyHostsMax && other.own < other.retransmits / 2 &&
+        std::abs(other.score() - loss.score()) <= loss.score() / 10)
+      hosts.push_back(name);
   const std::string title = fmt::format("The network of {} loses packets", name_list(hosts));
   model::Problem problem =
       basic_problem("node " + host, "packet-loss", title,

@@ -87,6 +87,7 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
   // A pool opens few connections, so its data has to show that it works.
   const bool one_way = flows_[0].second.usual().received == 0 && pair_column(pair, TrafficColumn::Sent) > 0;
   const bool flowing = !http && (bytes > 0 || one_way);
+  accept_lasting_changes();
   HopTally measured = HopTally::of_step(pair);
   if (count > 0 || flowing) {
     measured.errors = add_calls(pair, start, flowing, keep_slices);
@@ -97,8 +98,9 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
     outliers_ = std::vector<Outlier>();
     outage_steps_ = 0;
   }
-  if (latency_.has_long_polls()) {
-    if (!std::exchange(omits_long_polls_, true)) history = {};
+  const bool long_polls = latency_.has_long_polls();
+  if (std::exchange(omits_long_polls_, long_polls) != long_polls) history = {};
+  if (long_polls) {
     const HopTally prompt = latency_.without_long_polls(pair).now;
     std::tie(measured.timed, measured.waited) = std::tie(prompt.timed, prompt.waited);
   }
@@ -123,6 +125,18 @@ void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_sl
   }
   if (!needed) bad_calls_ = {};
   if (start - last_odd_turn_ > kLastingPeriod) odd_turns_ = {};
+}
+
+// Only latency and a moderate share of 4xx can become usual. Errors have no baseline.
+void PairWindow::accept_lasting_changes() {
+  const Episode& errors = episode(Errors);
+  const Episode& slow = episode(Slow);
+  if (slow.confirmed() && now_ - slow.since > kChangeBecomesUsual && !errors.confirmed()) {
+    latency_ = {};
+    history = {};
+  }
+  if (errors.confirmed() && now_ - errors.since > kChangeBecomesUsual && errors.last.error_share() < 0.5)
+    statuses = {};
 }
 
 // Returns whether the mean time has been high for long enough to count, and then raises the symptom.
@@ -191,13 +205,10 @@ float PairWindow::add_calls(const model::PairCounts& pair, WallTime start, bool 
   const Episode& slow = episode(Slow);
   CallTally step{.calls = pair_column(pair, TrafficColumn::Calls)};
   step.errors = std::min(step.calls, pair_column(pair, TrafficColumn::Errors));
-  // Only latency and a moderate share of 4xx can become usual. Errors have no baseline.
-  if (slow.confirmed() && start - slow.since > kChangeBecomesUsual && !errors.confirmed()) latency_ = {};
-  if (errors.confirmed() && start - errors.since > kChangeBecomesUsual && errors.last.error_share() < 0.5)
-    statuses = {};
   const float failures = statuses.add(pair, step.calls - step.errors, step.errors, step.error_share() < 0.1);
   LatencyBaseline::Verdict latency = latency_.judge(pair, slow.raised || high_mean_steps_ > 1);
-  if (http && is_mean_slow(latency.mean_bucket > 0)) latency.count_from(latency.mean_bucket);
+  const bool mean_slow = http && is_mean_slow(latency.mean_bucket > 0);
+  if (mean_slow) latency.count_from(latency.mean_bucket);
   step.errors += failures;
   const float hung = hang_steps_ == kHangSteps ? std::min(1.0F, step.calls / stuck_.to) : 0;  // a weight
   step.slow = std::min(step.calls, latency.slow + hung * stuck_.to);
@@ -235,7 +246,8 @@ float PairWindow::add_calls(const model::PairCounts& pair, WallTime start, bool 
   }
   if (keep_slices || !outliers_.empty()) track_outliers(slices, step, start);
   const float p99 = quantile_bound(latency.counts, 0.99F);
-  const bool is_slow = step.slow > 0 && step.slow >= (step.slow >= 2 ? 0.1F : 0.5F) * step.calls;
+  const bool is_slow =
+      step.slow > 0 && (mean_slow || step.slow >= (step.slow >= 2 ? 0.1F : 0.5F) * step.calls);
   if (step.slow > 0) slow_above_ = latency.slow > 0 ? model::kTrafficLatencyBounds.at(latency.bucket - 1) : 5;
   if (http) judge(Slow, step, is_slow, false, p99);
   judge(Retried, step, retried > 0 && retried >= 0.05F * step.calls, flowing, p99);

@@ -77,6 +77,7 @@ class PairWindow {
   // Returns the calls that failed.
   float add_calls(const model::PairCounts& pair, WallTime start, bool flowing, bool keep_slices);
   void add_turns(const model::PairCounts& pair, const HopChange& change, bool keep_slices);
+  void accept_lasting_changes();
   void track_flows(const model::PairCounts& pair, WallTime start);
   [[nodiscard]] bool is_mean_slow(bool high);
   void judge(SymptomKind kind, const CallTally& step, bool bad, bool flowing, float p99);

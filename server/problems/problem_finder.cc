@@ -28,13 +28,6 @@ struct SymptomGroup : LocatedSymptom {
   bool critical = false;
 };
 
-// What a problem keeps for as long as it is listed.
-struct ListedProblem {
-  WallTime since;
-  std::optional<model::ProblemEvent> change;
-  bool has_traffic = false;
-};
-
 void file_problem(ProblemsByKey& problems, const model::Problem& problem) {
   const auto [at, added] = problems.try_emplace(problem.id, problem);
   if (!added) merge_problem(at->second, problem);
@@ -168,6 +161,13 @@ model::Problem finding_problem(const HostFinding& found) {
 }
 
 struct ProblemFinder::State {
+  // What a problem keeps for as long as it is listed.
+  struct ListedProblem {
+    WallTime since;
+    std::optional<model::ProblemEvent> change;
+    bool has_traffic = false;
+  };
+
   // Whether the cause was a restart, or ended when its instance recovered or was removed.
   [[nodiscard]] bool is_settled(const Symptom& root, const Symptom& effect, const ProblemInput& input) const {
     const auto brief = [](const Symptom& symptom) { return symptom.latest - symptom.since < kRestartEcho; };
@@ -388,7 +388,7 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
   state.list_truncated = state.list_truncated || problems.size() > kFinderProblemsMax;
   std::erase_if(state.listed, [&problems](const auto& entry) { return !problems.contains(entry.first); });
   for (auto& [key, problem] : problems) {
-    ListedProblem& listed = state.listed.try_emplace(key, ListedProblem{problem.since, {}}).first->second;
+    auto& listed = state.listed.try_emplace(key, State::ListedProblem{problem.since, {}}).first->second;
     problem.since = listed.since;
     listed.has_traffic = problem.has_traffic;
     if (const auto named = changes.find(key); named != changes.end()) listed.change = named->second;

@@ -63,6 +63,10 @@ class PlaceReports {
     return found != nullptr && (found->measured & model::resource_bit(resource)) != 0;
   }
 
+  [[nodiscard]] WallTime start_of(const model::ResourceShift& found) const {
+    return resources_->received - found.age;
+  }
+
   // A shift that began at most `lead` before the range, and has lasted about as long.
   [[nodiscard]] const model::ResourceShift* shift(const std::string& id, Resource resource, StepRange range,
                                                   Duration lead = hours(24)) const {
@@ -72,7 +76,7 @@ class PlaceReports {
     for (const model::ResourceShift& shift : found->shifts) {
       const bool lasts =
           shift.ended == Duration{} || resources_->received - shift.ended + echo >= range.until;
-      const bool fits = resources_->received - shift.age >= range.since - lead;
+      const bool fits = start_of(shift) >= range.since - lead;
       if (shift.resource == static_cast<std::uint32_t>(resource) && lasts && fits) return &shift;
     }
     return nullptr;
@@ -85,7 +89,7 @@ class PlaceReports {
     int waiting = 0;
     for (const model::ResourceReport& other : resources_->reports) {
       const model::ResourceShift* own =
-          other.instance.empty() ? nullptr : shift(other.instance, resource, range);
+          other.instance.empty() || other.shifts.empty() ? nullptr : shift(other.instance, resource, range);
       if (own == nullptr) continue;
       highest = std::max(highest, own->now);
       if (shift(other.instance, Resource::CpuQuota, range) == nullptr) ++waiting;
@@ -127,7 +131,11 @@ std::optional<Shortage> shortage_at(const PlaceReports& place, const ResourceRul
   const auto find = [&](const std::string& id, Resource resource,
                         Duration lead) -> const model::ResourceShift* {
     const model::ResourceShift* shift = place.shift(id, resource, query.range, lead);
-    if (shift == nullptr || !rule.delays) return shift;
+    // A leak slows a process down long before it is killed. Any other late shortage is not the cause.
+    if (shift == nullptr ||
+        (resource != Resource::OutOfMemory && place.start_of(*shift) > query.range.since + minutes(2)))
+      return nullptr;
+    if (!rule.delays) return shift;
     return query.wait > 0 && shift->now - shift->before >= std::min(query.wait, 0.7F) / 2 ? shift : nullptr;
   };
   const Resource resource = rule.resource;
@@ -187,7 +195,9 @@ void name_calm_resources(model::Problem& problem, const ProblemInput& input, con
   std::vector<std::string> calm;
   for (const Resource resource : {Resource::Cpu, Resource::Memory, Resource::Io}) {
     const auto has_enough = [&](const PlaceReports& place) {
+      const Resource limit = resource == Resource::Cpu ? Resource::CpuQuota : Resource::MemoryLimit;
       return place.measures(place.instance, resource) &&
+             place.shift(place.instance, limit, query.range) == nullptr &&
              place.shift(place.instance, resource, query.range) == nullptr &&
              place.shift("", resource, query.range) == nullptr;
     };
@@ -198,7 +208,8 @@ void name_calm_resources(model::Problem& problem, const ProblemInput& input, con
     problem.cause += fmt::format(" A lack of resources at {} cannot be ruled out.", query.service);
     return;
   }
-  problem.cause += fmt::format(" {} has enough {}.", query.service, name_list(calm));
+  problem.cause += fmt::format(" {} waits no more than usual for {}.",
+                               query.instance.empty() ? query.service : "That instance", name_list(calm));
   for (const PlaceReports& place : places) problem.named_agents.push_back(place.node);
 }
 

@@ -103,7 +103,8 @@ void merge_symptom(Symptom& into, const Symptom& other) {
   into.latest = std::max(into.latest, other.latest);
   into.recent.add(other.recent);
   into.breakdown.add(other.breakdown);
-  into.slow_above = std::min(into.slow_above, other.slow_above);
+  if (into.slow_above == 0 || (other.slow_above > 0 && other.slow_above < into.slow_above))
+    into.slow_above = other.slow_above;
 }
 
 }  // namespace mesh::server

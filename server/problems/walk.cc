@@ -9,6 +9,7 @@ namespace mesh::server {
 namespace {
 
 constexpr float kExplainedShare = 0.5F;
+constexpr float kNearlyAllShare = 0.9F;
 constexpr float kFollowedBonus = 1.5F;
 constexpr float kBranchShareMin = 0.15F;
 constexpr float kQueueingWait = 0.7F;     // about one call is always waiting
@@ -133,7 +134,8 @@ const std::vector<Walk::Branch>& Walk::branches(const std::string& service, cons
     for (Hop& hop : hops) {
       hop.cue = cue;
       const float share = share_of(hop, harm, excess) * (followed_.contains(hop.pair) ? kFollowedBonus : 1);
-      if (share < kBranchShareMin || (starved && cue == Cue::Time) || is_callers_doing(hop, harm.range))
+      if (share < kBranchShareMin || (starved && cue == Cue::Time && share < kNearlyAllShare) ||
+          is_callers_doing(hop, harm.range))
         continue;
       total += share;
       // A database that is slow also reports its own timeouts.

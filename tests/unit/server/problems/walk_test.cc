@@ -77,7 +77,7 @@ TEST_CASE("walk: a slow database is named with its path, and with the resources 
   const model::Problem problem = shop.problem();
   EXPECT_EQ(problem.service, "db");
   EXPECT(names(problem, "db responds in 1.3 s instead of 4.2 ms"));
-  EXPECT(names(problem, "db has enough CPU, memory and disk time."));
+  EXPECT(names(problem, "db waits no more than usual for CPU, memory and disk time."));
   EXPECT(advises(problem, "locks and slow queries"));
   REQUIRE_EQ(problem.path.size(), 3U);
   EXPECT_EQ(problem.path[0].source, "edge");
@@ -109,7 +109,7 @@ TEST_CASE("walk: the database is found although the times do not add up") {
 
 TEST_CASE("walk: a service's own time is not blamed on its dependencies") {
   Shop shop;
-  std::string expected = "Its calls to db and mail do not account for the added time.";
+  std::string expected = "Its dependencies in the mesh do not account for the added time.";
   SUBCASE("they are calm") { shop.own_time = 0.6; }
   SUBCASE("they are a little slower") { shop.own_time = 0.6, shop.db_time = 0.01; }
   SUBCASE("its timeout has become too short") { shop.timeout = 0.02, shop.db_time = 0.01; }
@@ -378,6 +378,37 @@ TEST_CASE("walk: slow turns are a problem unless they are blocking reads or back
   SUBCASE("its queue has run empty") { EXPECT_EQ(run({shop.turns("jobs", "db", 3, 3)}), 0U); }
   SUBCASE("it begins to poll") { EXPECT_EQ(run({usual, shop.turns("jobs", "db", 4, 5)}), 0U); }
   SUBCASE("a report in a serving process") { EXPECT_EQ(run({shop.turns("api", "db", 10, 0.7)}), 0U); }
+}
+
+TEST_CASE("walk: a shortage that begins long after the symptom is not its cause") {
+  Shop shop;
+  shop.db_time = 1;
+  const std::string id = shop.problem().id;
+  shop.run(30);
+  for (const char* service : {"", "db", "mail"}) shop.run_short("c", service, Resource::Io, 0.9);
+  EXPECT_EQ(shop.problem().id, id);
+  EXPECT_EQ(shop.problems[0].resource, "");
+}
+
+TEST_CASE("walk: a few very slow calls that double the mean are one lasting problem") {
+  Shop shop;
+  shop.extra_calls = {calls_of("edge", "web", 2)};
+  shop.extra_calls[0].took = 3;
+  const WallTime since = shop.problem().since;
+  for (int i = 0; i < 20; ++i) REQUIRE_EQ(shop.run(1), 1U);
+  EXPECT(shop.problems[0].since == since);
+}
+
+TEST_CASE("walk: slower turns become usual after a day") {
+  Mesh mesh(0);
+  Call turns = calls_of("jobs", "db", 30, 200, "");
+  turns.turn = true;
+  for (int i = 0; i < 12; ++i) mesh.step_of({turns});
+  turns.took = 0.15;
+  for (int i = 0; i < 6; ++i) mesh.step_of({turns});
+  REQUIRE_EQ(mesh.wait(hours(24)).size(), 1U);
+  for (int i = 0; i < 12; ++i) mesh.step_of({turns});
+  EXPECT(mesh.problems.empty());
 }
 
 TEST_CASE("walk: more calls to a path that was always slower are not slowness") {
