@@ -332,6 +332,8 @@ class SymptomDiagnosis {
     for (const std::string& host : {host_.value, caller_host_.value}) {
       const auto shortage = find_shortage(context_.input, {"", host, located_.range(), 1});
       if (!shortage || !shortage->host_wide || reason_.code == ReasonCode::HostUnreachable) continue;
+      // The kernel of a busy host still acknowledges packets, and an agent needs only a little CPU.
+      if (shortage->delays() && (hop_.change.is_lossy() || shortage->shift.now < 0.7)) continue;
       problem_.cause = fmt::format("Calls to {} do not get through in time.", service_);
       name_shortage(problem_, *shortage);
       return true;
@@ -521,7 +523,8 @@ class SymptomDiagnosis {
     const std::string time =
         timed ? fmt::format("in {} instead of {}", rough_seconds(now.mean()), rough_seconds(before.mean()))
               : "slowly";
-    if (symptom_.hangs) return "leaves some requests waiting without a response";
+    if (symptom_.hangs || (now.timed == 0 && now.waited > 0 && symptom_.kind == SymptomKind::Slow))
+      return "leaves some requests waiting without a response";
     if (symptom_.kind == SymptomKind::Slow) return "responds " + time;
     if (hop_.cue == Cue::ErrorReplies && now.replies == 0)
       return fmt::format("may return errors to {}, which has begun to fail; its replies are not measured",
@@ -711,7 +714,7 @@ class SymptomDiagnosis {
     if (!possible || !problem_.resource.empty() || problem_.id != "service " + problem_.service) return;
     std::optional<Shortage> shortage = find_shortage(context_.input, shortage_query());
     const bool own = overloaded || located_.change;
-    if (!shortage && !own && hop_.waits) {
+    if (!shortage && !own && hop_.waits && !instance_.stands_out) {
       // The time is measured at the caller's agent, which waits for its own host, too.
       shortage =
           find_shortage(context_.input, {hop_.pair.first, {}, located_.range(), shortage_query().wait});

@@ -117,9 +117,10 @@ model::Problem diagnose_check(const CheckProblem& check, const ProblemInput& inp
   }
   if (check.instance.empty() || problem.rule == "maintenance") return problem;
   const StepRange range{problem.since, check.recovered.value_or(input.now)};
-  if (const auto shortage =
-          find_shortage(input, {problem.service, problem.node + "/" + check.instance, range, 1}))
-    name_shortage(problem, *shortage);
+  const auto shortage =
+      find_shortage(input, {problem.service, problem.node + "/" + check.instance, range, 1});
+  // The application may simply have stopped, so a busy host is not enough.
+  if (shortage && (shortage->felt || !shortage->delays())) name_shortage(problem, *shortage);
   return problem;
 }
 

@@ -64,7 +64,7 @@ model::HopFigures HopTally::figures() const {
     return measured ? std::optional(rounded_figure(value)) : std::nullopt;
   };
   const bool exact = is_timed() && estimated * 2 <= timed;
-  return {.time = figure(exact, mean()),
+  return {.time = figure(exact, timed > 0 ? mean() : std::min(waited, steps * kStepSeconds)),
           .errors = figure(calls > 0 || exact, error_share()),
           .error_replies = figure(replies > 0, error_reply_share()),
           .round_trip = figure(round_trips > 0, round_trip()),

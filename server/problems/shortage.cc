@@ -148,12 +148,25 @@ std::optional<Shortage> shortage_at(const PlaceReports& place, const ResourceRul
   } else if (const auto* host = find("", resource, kPressureLead);
              host != nullptr && (resource == Resource::DiskSpace ||
                                  (rule.contended && place.is_contended(*host, query.range)))) {
-    return Shortage{resource, *host, place.node, place.instance, rule.contended};
+    return Shortage{resource,       *host,
+                    place.node,     place.instance,
+                    rule.contended, place.shift(place.instance, resource, query.range) != nullptr};
   } else if (!place.instance.empty()) {
     found = find(place.instance, resource, rule.contended ? kPressureLead : hours(24));
   }
   if (found == nullptr) return std::nullopt;
   return Shortage{resource, *found, place.node, place.instance};
+}
+
+// A host's pressure does not explain one bad instance if another works well under the same pressure.
+bool is_borne_elsewhere(const Shortage& found, const ProblemInput& input, const ShortageQuery& query) {
+  if (found.felt || !found.delays() || query.instance.empty()) return false;
+  return std::ranges::any_of(
+      reported_places(input, {query.service, {}, query.range}), [&](const PlaceReports& other) {
+        const model::ResourceShift* shift = other.shift("", found.resource, query.range);
+        return other.node != found.node && shift != nullptr &&
+               shift->now >= found.shift.now - kHostPressureMargin;
+      });
 }
 
 }  // namespace
@@ -164,12 +177,13 @@ std::optional<Shortage> find_shortage(const ProblemInput& input, const ShortageQ
   const std::vector<PlaceReports> places = reported_places(input, query);
   for (const ResourceRule& rule : kResourceRules)
     for (const PlaceReports& place : places)
-      if (std::optional<Shortage> found = shortage_at(place, rule, query)) return found;
+      if (auto found = shortage_at(place, rule, query); found && !is_borne_elsewhere(*found, input, query))
+        return found;
   return std::nullopt;
 }
 
 void name_shortage(model::Problem& problem, const Shortage& shortage, bool caused) {
-  const auto& [resource, shift, node, instance, host_wide] = shortage;
+  const auto& [resource, shift, node, instance, host_wide, felt] = shortage;
   const ResourceRule& rule = rule_of(resource);
   const std::string place = host_wide || resource == Resource::DiskSpace
                                 ? "Host " + node

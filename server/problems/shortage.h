@@ -19,6 +19,7 @@ struct Shortage {
   std::string node;
   std::string instance;  // its ID
   bool host_wide = false;
+  bool felt = true;  // the instance's own measurements show it
 
   // Whether it makes a process wait, rather than fail.
   [[nodiscard]] bool delays() const;

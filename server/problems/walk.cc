@@ -186,7 +186,7 @@ float Walk::share_of(const Hop& hop, const Harm& harm, const Excess& excess) con
     case Cue::Failures:
       // A caller that crashes resets its connections, too.
       if (now.errors == 0 || (window.reason().code == ReasonCode::ResetBySource &&
-                              !(window.http && hop.change.is_slower(2, 0.02F))))
+                              !(window.http && (before.timed == 0 || hop.change.is_slower(2, 0.02F)))))
         return 0;
       return failure_share(hop.change, harmed, excess.usual_failures);
     case Cue::ErrorReplies:
@@ -197,7 +197,9 @@ float Walk::share_of(const Hop& hop, const Harm& harm, const Excess& excess) con
       return std::max(hop.change.added_error_replies() / harmed,
                       now.error_reply_share() - before.error_reply_share());
     case Cue::Time: {
-      if (!now.is_timed()) return window.silent_part(harm.range.until) ? 1 : 0;
+      // An agent cannot always time a turn that never ends.
+      const std::optional<std::string> silent = window.silent_part(harm.range.until);
+      if (silent && (silent->empty() || !now.is_timed())) return 1;
       const float wait = hop.change.added_wait();
       const bool suffices = !harm.fails || (wait >= kFailureWaitMin * harmed && hop.change.is_slower(3, 0));
       const float share = harm.waits && suffices

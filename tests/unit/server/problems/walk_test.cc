@@ -269,6 +269,27 @@ TEST_CASE("walk: a host is blamed only on its measurements") {
     EXPECT(names(problem, "Lack of CPU on host a, b and c"));
     EXPECT_FALSE(advises(problem, "firewall"));
   }
+  SUBCASE("its instances are not measured, and all hosts are as busy") {
+    for (const char* host : {"a", "b", "c"}) {
+      mesh.resources.set(host, {mesh.now, {{"", UINT32_MAX, {}}}});
+      mesh.run_short(host, "", Resource::Cpu, 0.9);
+    }
+    mesh.set_check("a", "jobs", CheckStatus::Critical);
+    for (int i = 0; i < 4; ++i) mesh.step(slow);
+    REQUIRE_EQ(mesh.problems.size(), 3U);
+    for (const model::Problem& problem : mesh.problems) EXPECT_EQ(problem.resource, "");
+  }
+  SUBCASE("it is busy, but what fails is its network") {
+    SUBCASE("which loses packets") {
+      mesh.adjust = lose_packets("c");
+      mesh.run_short("c", "", Resource::Cpu, 0.9);
+    }
+    SUBCASE("which is blocked") { mesh.run_short("c", "", Resource::Cpu, 0.55); }
+    const model::Problem problem = mesh.incident([](Call& call) {
+      if (call.destination == "mail") call.host = "c", call.reason = "HOST_TIMEOUT";
+    });
+    EXPECT_EQ(problem.resource, "");
+  }
   SUBCASE("two services are deployed there, and return 401") {
     for (const char* service : {"mail", "web"}) mesh.restart("c", service);
     const Fault rejects = [](Call& call) {
@@ -324,6 +345,28 @@ TEST_CASE("walk: a call cycle is one problem") {
   mesh.step(cycle);
   REQUIRE_EQ(mesh.step(cycle).size(), 1U);
   EXPECT_EQ(mesh.problems[0].services.size(), 3U);
+}
+
+TEST_CASE("walk: abandoned calls explain their caller's errors, even without a past") {
+  Mesh mesh(0);
+  Calls calls{calls_of("edge", "web", 30, 500), calls_of("web", "api", 30)};
+  calls[1].reason = "RESET_BY_SOURCE";
+  for (int i = 0; i < 3; ++i) mesh.step_of(calls);
+  REQUIRE_EQ(mesh.problems.size(), 1U);
+  EXPECT_EQ(mesh.problems[0].service, "api");
+}
+
+TEST_CASE("walk: a database that falls silent explains its caller's errors, although no wait is timed") {
+  Shop shop;
+  shop.failed = 30;
+  shop.run(1);
+  shop.adjust = [](model::TrafficStep& traffic) {
+    for (const auto column :
+         {model::TrafficColumn::Received, model::TrafficColumn::Timed, model::TrafficColumn::Micros})
+      traffic.pairs[0].counts[column] = 0;
+  };
+  REQUIRE_EQ(shop.run(3), 1U);
+  EXPECT_EQ(shop.problems[0].rule, "stalled");
 }
 
 TEST_CASE("walk: a cycle leads to the dependency that leaves it") {
