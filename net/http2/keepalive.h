@@ -36,6 +36,7 @@ class Keepalive {
   }
   // REQUIRES times_next_request().
   void on_request(MonoTime now) { asked_at_ = now; }
+  void forget_request() { asked_at_ = kNever; }
 
   // Before `first_ping`, only an unanswered request causes a ping.
   [[nodiscard]] MonoTime deadline(const Http2Options& options, MonoTime first_ping) const;

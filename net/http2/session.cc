@@ -694,6 +694,10 @@ void Http2Session::set_keepalive_interval(Duration interval) {
   core_->arm_timer();
 }
 
+void Http2Session::set_request_silence_max(Duration time) {
+  if (std::exchange(core_->options.request_silence_max, time) > time) core_->keepalive.forget_request();
+}
+
 MonoTime Http2Session::last_received() const { return core_->keepalive.last_received(); }
 std::size_t Http2Session::streams() const { return core_->states.size(); }
 std::size_t Http2Session::incomplete_header_bytes() const { return core_->heading == nullptr ? 0 : core_->heading->incoming_bytes; }

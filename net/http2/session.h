@@ -283,6 +283,8 @@ class Http2Session {
   void wake(Http2Wake how);
   // Replaces Http2Options::keepalive_interval. A shorter one is measured from now.
   void set_keepalive_interval(Duration interval);
+  // Replaces Http2Options::request_silence_max. A shorter one applies to later requests.
+  void set_request_silence_max(Duration time);
   // The server's Http2Options::workers.
   [[nodiscard]] std::size_t peer_workers() const;
 

@@ -292,7 +292,12 @@ bool Http2RpcStream::send(SharedBytes message) {
 void RpcHttp2Channel::Core::update_pings() const {
   if (session == nullptr) return;
   const bool idle = open.empty() || (open.size() == 1 && (*open.begin())->method().path == pings.standing.path);
-  session->set_keepalive_interval(std::max(options.keepalive_interval, idle ? pings.idle : pings.in_use));
+  const Duration interval = std::max(options.keepalive_interval, idle ? pings.idle : pings.in_use);
+  session->set_keepalive_interval(interval);
+  if (options.request_silence_max == Duration::zero()) return;
+  // Pings are slowed for a crowded server. If its clients left whenever it is busy, their handshakes would keep it busy.
+  const bool slowed = interval > options.keepalive_interval;
+  session->set_request_silence_max(std::max(options.request_silence_max, slowed ? interval / 2 : Duration::zero()));
 }
 
 RpcHttp2Channel::RpcHttp2Channel(std::unique_ptr<ByteStream> stream, const RpcHttp2ChannelOptions& options,

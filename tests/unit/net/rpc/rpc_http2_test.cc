@@ -211,6 +211,23 @@ TEST_CASE("rpc over HTTP/2: a longer ping interval for an idle connection ends w
   EXPECT(wait_for(loop, [&] { return closed; }));
 }
 
+TEST_CASE("rpc over HTTP/2: a call waits for a silent peer while pings are slowed, and not afterwards") {
+  Loop loop("client");
+  ScriptedServer server(loop, nullptr);
+  bool closed = false;
+  RpcHttp2ChannelOptions options;
+  options.keepalive_interval = options.keepalive_time_max = hours(1);
+  options.request_silence_max = milliseconds(20);
+  RpcHttp2Channel channel(connect_to(loop, server.sockets->local()), options, [&](const Status&) { closed = true; });
+  channel.set_ping_intervals({.in_use = hours(2)});
+  const auto patient = channel.call(kEcho, "x", loop.now() + hours(1), [](const Result<Bytes>&) {});
+  EXPECT_FALSE(loop.run_until([&] { return closed; }, milliseconds(100)));
+  channel.set_ping_intervals({});
+  EXPECT_FALSE(loop.run_until([&] { return closed; }, milliseconds(100)));
+  const auto hurried = channel.call(kEcho, "x", loop.now() + hours(1), [](const Result<Bytes>&) {});
+  EXPECT(wait_for(loop, [&] { return closed; }));
+}
+
 TEST_CASE("rpc over HTTP/2: who answers pings may take its time with a call") {
   Rig rig;
   RpcHttp2ChannelOptions options;
