@@ -105,7 +105,8 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
   }
 
   net::SharedBytes next_piece() {
-    model::WatchMessage message = queue_.front().snapshot->next(hub_.limits_.snapshot_piece_bytes);
+    WatchSnapshot::Message piece = queue_.front().snapshot->next(hub_.limits_.snapshot_piece_bytes, hub_.table_pieces_);
+    model::WatchMessage& message = piece.fields;
     if (message.kind == model::WatchKind::Delta) message.leader_contact = hub_.leader_contact();
     if (message.kind == model::WatchKind::SnapshotEnd) {
       message.leader_contact = hub_.leader_contact();
@@ -113,7 +114,7 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
       queue_.pop_front();
       --snapshots_;
     }
-    net::SharedBytes bytes = shared(message);
+    net::SharedBytes bytes = std::make_shared<const Bytes>(piece.encoded());
     hub_.burst_bytes_ += bytes->size();
     if (hub_.burst_bytes_ >= hub_.limits_.snapshot_burst_bytes) hub_.burst_timer_.start_after(kSnapshotPause);
     return bytes;
@@ -320,6 +321,7 @@ void WatchHub::schedule_heartbeat(Subscriber& subscriber) const {
 }
 
 void WatchHub::on_timer() {
+  table_pieces_.expire(loop_.now());
   refresh_notice();
   send_due_heartbeats();
   arm_timer();

@@ -166,6 +166,7 @@ class WatchHub {
   std::deque<StreamId> paused_;                  // in a snapshot, until the next burst
   std::map<StreamId, model::WatchRequest> deferred_;  // until the address index is complete
   std::size_t burst_bytes_ = 0;
+  TablePieces table_pieces_;
   std::shared_ptr<Monitor<model::Catalog>> shared_;
   std::optional<model::ServerNotice> notice_;
   MonoTime started_ = loop_.now();  // heartbeats are due at whole ticks after it

@@ -2,30 +2,55 @@
 
 namespace mesh::server {
 
+std::shared_ptr<const TablePieces::Piece> TablePieces::piece(const model::Catalog& source,
+                                                             const model::RowCursor& from,
+                                                             std::size_t bytes_max) {
+  Key key{from.table, source.table_hash(from.table), from.after};
+  if (const auto found = pieces_.find(key); found != pieces_.end()) return found->second;
+  model::RowCursor next = from;
+  model::WatchMessage message;
+  source.append_rows(next, bytes_max, message.rows, from.table);
+  auto made = std::make_shared<const Piece>(Piece{encode(message), std::move(next)});
+  const std::size_t memory = sizeof key + from.after.size() + sizeof(Piece) + made->rows.capacity();
+  if (bytes_ + memory <= kSharedBytesMax) {
+    bytes_ += memory;
+    pieces_.emplace(std::move(key), made);
+  }
+  return made;
+}
+
+void TablePieces::expire(MonoTime now) {
+  if (now < expires_at_) return;
+  expires_at_ = now + kSharedTime;
+  pieces_.clear();
+  bytes_ = 0;
+}
+
 WatchSnapshot::Plan WatchSnapshot::complete(const model::Catalog& catalog) {
   Plan plan{.catalog = catalog, .hashes = catalog.table_hashes()};
   for (const model::TableHash& table : plan.hashes) plan.tables.push_back(table.table_id);
   return plan;
 }
 
-model::WatchMessage WatchSnapshot::next(std::size_t bytes_max) {
-  if (!plan_.missed.changes.empty()) return missed_delta();
+WatchSnapshot::Message WatchSnapshot::next(std::size_t bytes_max, TablePieces& pieces) {
+  if (!plan_.missed.changes.empty()) return {missed_delta()};
   model::WatchMessage message;
   message.index = index_;
   if (!std::exchange(begun_, true)) {
     message.kind = model::WatchKind::SnapshotBegin;
     message.kept_tables = std::move(plan_.kept);
-    return message;
+    return {std::move(message)};
   }
-  add_table_rows(bytes_max, message.rows);
-  if (message.rows.empty()) add_topic_rows(bytes_max, message.rows);
   message.kind = model::WatchKind::SnapshotRows;
+  if (Bytes rows = next_table_rows(bytes_max, pieces); !rows.empty())
+    return {std::move(message), std::move(rows)};
+  add_topic_rows(bytes_max, message.rows);
   if (message.rows.empty()) {
     message.kind = model::WatchKind::SnapshotEnd;
     message.hashes = std::move(plan_.hashes);
     message.topic_hashes = std::move(plan_.topic_hashes);
   }
-  return message;
+  return {std::move(message)};
 }
 
 // Each row is sent once, as it is now. The agent drops those that have left its topics.
@@ -44,13 +69,20 @@ model::WatchMessage WatchSnapshot::missed_delta() {
   return message;
 }
 
-void WatchSnapshot::add_table_rows(std::size_t bytes_max, std::vector<model::RowChange>& out) {
+// Small tables share a message.
+Bytes WatchSnapshot::next_table_rows(std::size_t bytes_max, TablePieces& pieces) {
+  Bytes rows;
   for (; !plan_.tables.empty(); plan_.tables.pop_front()) {
     const model::TableId table = plan_.tables.front();
     cursor_.table = table;
-    (is_catalog_table(table) ? plan_.catalog : plan_.derived).append_rows(cursor_, bytes_max, out, table);
-    if (cursor_.table == table) return;
+    const auto piece =
+        pieces.piece(is_catalog_table(table) ? plan_.catalog : plan_.derived, cursor_, bytes_max);
+    if (!rows.empty() && rows.size() + piece->rows.size() > bytes_max) break;
+    rows += piece->rows;
+    cursor_ = piece->next;
+    if (cursor_.table == table) break;
   }
+  return rows;
 }
 
 void WatchSnapshot::add_topic_rows(std::size_t bytes_max, std::vector<model::RowChange>& out) {

@@ -2,12 +2,41 @@
 #pragma once
 
 #include <deque>
+#include <map>
+#include <tuple>
 
 #include "model/catalog/catalog.h"
 #include "model/rpc/protocol.h"
 #include "server/rpc/topic_journal.h"
 
 namespace mesh::server {
+
+// Encodes tables in pieces, and lets snapshots share them. When a fleet starts, every agent needs the same
+// large tables.
+class TablePieces {
+ public:
+  static constexpr std::size_t kSharedBytesMax = std::size_t{8} << 20;
+  static constexpr Duration kSharedTime = seconds(5);
+
+  struct Piece {
+    Bytes rows;             // an encoded WatchMessage that has only rows
+    model::RowCursor next;  // in another table after the last piece
+  };
+
+  // The rows of one table that follow `from`, up to about `bytes_max`.
+  [[nodiscard]] std::shared_ptr<const Piece> piece(const model::Catalog& source, const model::RowCursor& from,
+                                                   std::size_t bytes_max);
+  // Call it regularly. It forgets all pieces once in kSharedTime.
+  void expire(MonoTime now);
+  [[nodiscard]] std::size_t shared_bytes() const { return bytes_; }
+
+ private:
+  using Key = std::tuple<model::TableId, std::uint64_t, Bytes>;  // with its hash, and the preceding row's key
+
+  std::map<Key, std::shared_ptr<const Piece>> pieces_;
+  std::size_t bytes_ = 0;
+  MonoTime expires_at_{};
+};
 
 class WatchSnapshot {
  public:
@@ -27,12 +56,20 @@ class WatchSnapshot {
 
   WatchSnapshot(Plan plan, std::uint64_t index) : plan_(std::move(plan)), index_(index) {}
 
+  struct Message {
+    model::WatchMessage fields;
+    Bytes table_rows{};  // more rows, already encoded
+
+    // Concatenated messages decode as one.
+    [[nodiscard]] Bytes encoded() const { return encode(fields) + table_rows; }
+  };
+
   // A delta of the missed rows, if any. Then SnapshotBegin, pieces of about `bytes_max` and SnapshotEnd.
-  [[nodiscard]] model::WatchMessage next(std::size_t bytes_max);
+  [[nodiscard]] Message next(std::size_t bytes_max, TablePieces& pieces);
 
  private:
   [[nodiscard]] model::WatchMessage missed_delta();
-  void add_table_rows(std::size_t bytes_max, std::vector<model::RowChange>& out);
+  [[nodiscard]] Bytes next_table_rows(std::size_t bytes_max, TablePieces& pieces);
   void add_topic_rows(std::size_t bytes_max, std::vector<model::RowChange>& out);
 
   Plan plan_;

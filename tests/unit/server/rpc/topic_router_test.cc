@@ -18,6 +18,7 @@ struct Rig {
   Applier applier;
   TopicRouter router;
   std::size_t resumptions = 0;
+  TablePieces pieces;  // never expired, so that a stale piece would show
   std::map<TopicRouter::StreamId, model::Catalog> replicas;
 
   void verify(const model::Catalog& replica, const model::WatchMessage& message) const {
@@ -27,20 +28,24 @@ struct Rig {
     REQUIRE_EQ(sim::replica_fault(replica, applier.catalog()), "");
   }
 
+  model::WatchMessage next(WatchSnapshot& snapshot) {
+    return *decode<model::WatchMessage>(snapshot.next(100, pieces).encoded());
+  }
+
   // Returns the number of rows sent.
   std::size_t load(TopicRouter::StreamId id, WatchSnapshot::Plan plan) {
     WatchSnapshot snapshot(std::move(plan), applier.index);
-    model::WatchMessage message = snapshot.next(100);
+    model::WatchMessage message = next(snapshot);
     std::size_t rows = message.rows.size();
     if (message.kind == model::WatchKind::Delta) {
       ++resumptions;
       replicas[id] = *apply_delta(replicas[id], {message.index, message.rows});
       verify(replicas[id], message);
-      message = snapshot.next(100);
+      message = next(snapshot);
     }
     model::CatalogLoader loader(replicas[id], message.index, message.kept_tables);
     while (message.kind != model::WatchKind::SnapshotEnd) {
-      message = snapshot.next(100);
+      message = next(snapshot);
       rows += message.rows.size();
       REQUIRE(loader.add(message.rows).ok());
     }
@@ -97,6 +102,21 @@ TEST_CASE("a change reaches only the subscribers of its topics, in one shared me
   EXPECT(replica.service_presence("db") == Presence::NotLoaded);
   EXPECT(replica.node_presence("B") == Presence::NotLoaded);
   EXPECT(replica.node_presence("c") == Presence::Absent);
+}
+
+TEST_CASE("snapshots share the encoded pieces of a table, until it changes or they expire") {
+  Rig rig;
+  for (int i = 0; i < 20; ++i) rig.run(registration(fmt::format("host-{}", i), fmt::format("web-{}", i)));
+  const std::vector topics{Topic::service("web-1")};
+  const std::size_t rows = rig.subscribe(1, topics);
+  const std::size_t bytes = rig.pieces.shared_bytes();
+  EXPECT_GT(bytes, 0U);
+  EXPECT_EQ(rig.subscribe(2, topics), rows);
+  EXPECT_EQ(rig.pieces.shared_bytes(), bytes);
+  rig.run(registration("new", "db"));
+  EXPECT_EQ(rig.subscribe(3, topics), rows + 2);  // the names of the node and the service
+  rig.pieces.expire(MonoTime() + TablePieces::kSharedTime);
+  EXPECT_EQ(rig.pieces.shared_bytes(), 0U);
 }
 
 TEST_CASE("without retained changes, a resumed stream receives only the topics that changed") {
