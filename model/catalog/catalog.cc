@@ -180,7 +180,7 @@ const Name* Catalog::mesh_name(std::string_view service) const {
 }
 
 const Name* Catalog::mesh_name_at(std::uint32_t address) const {
-  const std::shared_ptr<const Name>* name = by_address_.find(address);
+  const std::shared_ptr<const Name>* name = by_address_.owners().find(address);
   return name == nullptr || !is_active(**name) ? nullptr : name->get();
 }
 
@@ -193,7 +193,7 @@ std::vector<const Name*> Catalog::mesh_names() const {
 }
 
 std::optional<std::uint32_t> Catalog::lowest_free_address(std::uint32_t first, std::uint32_t last) const {
-  const std::uint64_t free = taken_addresses_.lowest_free(first);
+  const std::uint64_t free = by_address_.lowest_free(first);
   return free <= last ? std::optional(static_cast<std::uint32_t>(free)) : std::nullopt;
 }
 

@@ -53,7 +53,7 @@
 #include "model/service/prepared_query.h"
 #include "model/cluster/removal.h"
 #include "model/identity/revocation.h"
-#include "model/catalog/address_runs.h"
+#include "model/catalog/name_index.h"
 #include "model/catalog/row_index.h"
 #include "model/catalog/row_table.h"
 #include "model/cluster/server.h"
@@ -193,12 +193,12 @@ class Catalog {
   [[nodiscard]] std::vector<const Name*> mesh_names() const;  // in order of name, without those in quarantine
   // Every row, those in quarantine too: for the state machine.
   [[nodiscard]] const RowTable<Name>& name_rows() const { return names_; }
-  [[nodiscard]] bool address_taken(std::uint32_t address) const { return by_address_.contains(address); }
+  [[nodiscard]] bool address_taken(std::uint32_t address) const { return by_address_.owners().contains(address); }
   // The lowest address in [first, last] that no row has.
   [[nodiscard]] std::optional<std::uint32_t> lowest_free_address(std::uint32_t first, std::uint32_t last) const;
   // By the numbers in Name::chunks; includes names in quarantine.
-  [[nodiscard]] const ChunkOwners& chunk_owners() const { return chunk_owners_; }
-  [[nodiscard]] std::uint64_t lowest_free_chunk(std::uint32_t first) const { return taken_chunks_.lowest_free(first); }
+  [[nodiscard]] const ChunkOwners& chunk_owners() const { return by_chunk_.owners(); }
+  [[nodiscard]] std::uint64_t lowest_free_chunk(std::uint32_t first) const { return by_chunk_.lowest_free(first); }
 
   [[nodiscard]] const Intention* intention(std::string_view id) const;
   // The one for this very pair, in any case. Null: there is none.
@@ -444,10 +444,8 @@ class Catalog {
   PersistentMap<std::string, ServiceState> services_;
   RowIndex<ServiceInstance, InstanceOrder> by_service_;
   RowIndex<Check, CheckOrder> by_instance_;
-  PersistentMap<std::uint32_t, std::shared_ptr<const Name>> by_address_;
-  AddressRuns taken_addresses_;  // the keys of by_address_
-  ChunkOwners chunk_owners_;
-  AddressRuns taken_chunks_;  // the keys of chunk_owners_
+  NameIndex by_address_;
+  NameIndex by_chunk_;
   RowIndex<Intention, IntentionOrder> by_destination_;
   RowIndex<AclObject, AclNameOrder> acl_by_name_;
   PersistentMap<Bytes, AclObjectPtr> by_secret_hash_;

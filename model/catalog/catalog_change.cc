@@ -280,27 +280,12 @@ void Catalog::touch_service(std::string_view service, std::uint64_t index, bool 
 
 void Catalog::on_change(const RowTable<Name>::Change& change, std::uint64_t /*index*/) {
   if (change.before) {
-    const std::uint32_t address = *mesh_address_value(change.before->address);
-    const auto* owner = by_address_.find(address);
-    if (owner != nullptr && *owner == change.before) {
-      by_address_.erase(address);
-      taken_addresses_.erase(address);
-    }
-    for (const std::uint32_t chunk : change.before->chunks) {
-      const auto* holder = chunk_owners_.find(chunk);
-      if (holder == nullptr || *holder != change.before) continue;  // a restore has already moved it
-      chunk_owners_.erase(chunk);
-      taken_chunks_.erase(chunk);
-    }
+    by_address_.remove(*mesh_address_value(change.before->address), change.before);
+    for (const std::uint32_t chunk : change.before->chunks) by_chunk_.remove(chunk, change.before);
   }
   if (!change.after) return;
-  const std::uint32_t address = *mesh_address_value(change.after->address);
-  by_address_.set(address, change.after);
-  taken_addresses_.insert(address);
-  for (const std::uint32_t chunk : change.after->chunks) {
-    chunk_owners_.set(chunk, change.after);
-    taken_chunks_.insert(chunk);
-  }
+  by_address_.add(*mesh_address_value(change.after->address), change.after);
+  for (const std::uint32_t chunk : change.after->chunks) by_chunk_.add(chunk, change.after);
 }
 
 void Catalog::on_change(const RowTable<Intention>::Change& change, std::uint64_t index) {
