@@ -21,6 +21,8 @@ struct ApiReadService::Pipe final : net::RpcStreamObserver {
   explicit Pipe(ApiReadService& owner) : service(owner) {}
 
   void on_message(ByteView message) override {
+    if (service.source_.status().state_lost)
+      return on_end(error(Code::Unavailable, "the server is reloading its state"));
     // The node may have been removed while its query was blocked.
     const auto caller = authorized(service.source_.state(), peer, {}, Wish::ReadCatalog);
     if (!caller.ok()) return on_end(caller.error());

@@ -276,7 +276,10 @@ void LeaderCalls::look_again() {
       call->state = Call::State::Waiting;
       call->not_before = now;
     }
-    if (call->state == Call::State::Waiting && now >= call->not_before && tries++ < kTriesPerLookMax) advance(call);
+    if (call->state == Call::State::Waiting && now >= call->not_before) {
+      if (tries++ < kTriesPerLookMax) advance(call);
+      else if (leader != raft::kNoServer) continue;  // it has not had its turn with this leader
+    }
     if (in_limbo(*call)) expire(call, now);
   }
   const std::list<ReadPtr> reads = reads_;
