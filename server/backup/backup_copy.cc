@@ -66,6 +66,11 @@ Result<State> copy_data(const State& original) {
         entry.session.clear();
         row.value = encode(entry);
       }
+      if (row.table_id == model::kTableNames) {
+        MESH_TRY(name, decode<model::Name>(*row.value));
+        name.chunks.clear();  // the copy has no instances
+        row.value = encode(name);
+      }
       if (model::is_config_table(row.table_id)) forget_entry_secrets(*row.value);
       MESH_TRY_STATUS(copy.change(row, 0));
     }

@@ -2,7 +2,9 @@
 #include <map>
 
 #include "model/names.h"
+#include "model/service/instance_name.h"
 #include "server/fsm/apply.h"
+#include "server/state/levels.h"
 
 namespace mesh::server {
 namespace {
@@ -50,9 +52,11 @@ void allocate_imported_names(Transaction& tx, std::string_view alias, std::vecto
     }
   });
   std::optional<std::uint32_t> address = kImportedAddressFirst;
+  const bool has_chunks = cluster_supports(tx.state(), model::kStoredAddressesLevel);
+  const std::uint32_t last = has_chunks ? model::AddressChunk(0).first() - 1 : kMeshAddressLast;
   for (model::Name& name : names) {
     if (held < model::kImportedNamesMax) {
-      address = tx.catalog().lowest_free_address(*address, kMeshAddressLast);
+      address = tx.catalog().lowest_free_address(*address, last);
       if (!address) return;
       name.address = model::mesh_address_text(*address);
       ++held;

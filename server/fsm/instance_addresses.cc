@@ -17,6 +17,7 @@ namespace {
 
 constexpr std::size_t kSmallChunksPerService = 4;  // further ones are large
 constexpr std::size_t kExtraHoldsPruned = 16;  // by one command, in addition to one per instance that left
+constexpr std::size_t kHoldsSampled = 32;      // for one to end early
 
 // The changes of one service's addressable instances.
 struct InstanceTurnover {
@@ -49,8 +50,31 @@ bool add_address_chunk(Transaction& tx, const std::string& service, std::uint32_
   return tx.upsert(model::kTableNames, service, std::move(grown), name.get());
 }
 
+// A present instance needs an address more than one that has left. Ends the oldest of the holds that follow
+// `instance` in the order of hashes, which is a random sample.
+std::uint32_t end_hold_early(Transaction& tx, const std::string& service, model::InstanceHash instance) {
+  const auto& holds = tx.state().address_holds().rows();
+  const AddressHold* oldest = nullptr;
+  for (const model::InstanceHash from : {instance, model::InstanceHash{0}}) {
+    auto next = holds.lower_bound(address_hold_key(service, from));
+    for (std::size_t i = 0; i < kHoldsSampled && next != holds.end(); ++i, ++next) {
+      const AddressHold& hold = *next->second.value;
+      if (hold.service != service) break;
+      const bool is_older =
+          hold.released_at < (oldest != nullptr ? oldest->released_at : tx.time() - kInstanceQuarantineMin);
+      if (is_older && model::AddressChunk::containing(hold.address)) oldest = &hold;
+    }
+  }
+  if (oldest == nullptr) return model::kNoAddressLeft;
+  const std::uint32_t address = oldest->address;
+  tx.erase(model::kTableAddressHolds, address_hold_key(service, oldest->instance));
+  const auto owner = model::service_address_for(address, tx.catalog().chunk_owners());
+  const bool is_own = owner == model::mesh_address_value(tx.catalog().name_rows().find(service)->address);
+  return is_own && !tx.state().stored_addresses().contains(address) ? address : model::kNoAddressLeft;
+}
+
 // Adds a chunk to the service if its chunks are full.
-std::uint32_t free_chunk_address(Transaction& tx, const std::string& service) {
+std::uint32_t free_chunk_address(Transaction& tx, const std::string& service, model::InstanceHash instance) {
   while (true) {
     const auto name = tx.catalog().name_rows().share(service);
     for (const std::uint32_t number : name->chunks) {
@@ -59,7 +83,7 @@ std::uint32_t free_chunk_address(Transaction& tx, const std::string& service) {
       if (address < chunk.end()) return static_cast<std::uint32_t>(address);
     }
     const auto number = free_chunk_number(tx.catalog(), name->chunks.size() >= kSmallChunksPerService);
-    if (!number || !add_address_chunk(tx, service, *number)) return model::kNoAddressLeft;
+    if (!number || !add_address_chunk(tx, service, *number)) return end_hold_early(tx, service, instance);
   }
 }
 
@@ -92,7 +116,9 @@ class AddressAssigner {
         service_address_(model::mesh_address_value(name.address).value_or(0)),
         block_(model::InstanceBlock::of_service(service_address_)),
         assigns_(hosts_below(tx.state(), model::kStoredAddressesLevel).empty()),
-        inspects_(before.instance_count(service_) <= kInspectedInstancesMax) {
+        inspects_(before.instance_count(service_) <= kInspectedInstancesMax),
+        stores_all_(assigns_ &&
+                    (!inspects_ || tx.catalog().instance_count(service_) > kInspectedInstancesMax)) {
     if (!inspects_) return;
     for (const model::InstanceView& view : before.unjoined_instances_of(service_, kInspectedInstancesMax)) {
       if (!model::is_addressable(*view.instance)) continue;
@@ -109,6 +135,11 @@ class AddressAssigner {
 
   void apply(const InstanceTurnover& turnover) {
     hold_all(turnover);
+    const auto has_hold = [this](const Bytes& key) {
+      const model::InstanceHash instance = model::addressed(*tx_.catalog().instance_rows().find(key)).hash;
+      return tx_.state().address_holds().find(address_hold_key(service_, instance)) != nullptr;
+    };
+    if (!assigns_ && std::ranges::none_of(turnover.arrived, has_hold)) return;
     used_.reserve(previous_.size() + turnover.arrived.size());
     for (std::size_t i = 0; i < previous_.size(); ++i)
       if (!turnover.left.contains(previous_[i].hash)) retain(*rows_[i], previous_[i]);
@@ -137,7 +168,8 @@ class AddressAssigner {
   }
 
   void hold(const model::AddressedInstance& instance) {
-    if (!assigns_ && instance.stored == model::kDerivedAddress) return;
+    // Without inspecting the others, it is unknown whether a derived address was really this instance's.
+    if ((!assigns_ || !inspects_) && instance.stored == model::kDerivedAddress) return;
     const std::uint32_t address = previous_address(instance);
     if (address == model::kNoAddressLeft) return;
     tx_.put(model::kTableAddressHolds, address_hold_key(service_, instance.hash),
@@ -148,9 +180,11 @@ class AddressAssigner {
   void retain(const model::ServiceInstance& row, const model::AddressedInstance& instance) {
     const std::uint32_t address = previous_address(instance);
     used_.push_back(address);
-    if (!assigns_ || (address == claim_of(instance) && address != model::kNoAddressLeft)) return;
-    store_instance_address(tx_, model::key_on_node(row.node_id, row.id),
-                           address == model::kNoAddressLeft ? free_chunk_address(tx_, service_) : address);
+    if (!assigns_ || (!stores_all_ && address == claim_of(instance) && address != model::kNoAddressLeft))
+      return;
+    store_instance_address(
+        tx_, model::key_on_node(row.node_id, row.id),
+        address == model::kNoAddressLeft ? free_chunk_address(tx_, service_, instance.hash) : address);
   }
 
   // Ends the instance's hold. Empty if it has none, or the address is no longer available to it.
@@ -167,27 +201,29 @@ class AddressAssigner {
     return chunk && add_address_chunk(tx_, service_, chunk->number()) ? std::optional(address) : std::nullopt;
   }
 
-  std::uint32_t new_address(std::uint32_t first_choice) {
+  std::uint32_t new_address(model::InstanceHash instance, std::uint32_t first_choice) {
     const bool is_free = inspects_ && block_ && !is_used(first_choice) &&
                          !tx_.state().stored_addresses().contains(first_choice);
-    return is_free || !assigns_ ? first_choice : free_chunk_address(tx_, service_);
+    return is_free || !assigns_ ? first_choice : free_chunk_address(tx_, service_, instance);
   }
 
   void admit(const Bytes& key) {
     const model::AddressedInstance instance = model::addressed(*tx_.catalog().instance_rows().find(key));
     const std::uint32_t first_choice = claim_of(instance);
     const auto reclaimed = reclaim(instance.hash);
-    const std::uint32_t address = reclaimed ? *reclaimed : new_address(first_choice);
+    const std::uint32_t address = reclaimed ? *reclaimed : new_address(instance.hash, first_choice);
     used_.push_back(address);
-    if (address != first_choice || (assigns_ && !block_)) store_instance_address(tx_, key, address);
+    if (address != first_choice || stores_all_ || (assigns_ && !block_))
+      store_instance_address(tx_, key, address);
   }
 
   Transaction& tx_;
   std::string service_;
   std::uint32_t service_address_;
   std::optional<model::InstanceBlock> block_;
-  bool assigns_;   // every agent knows stored addresses
-  bool inspects_;  // the next three have the instances before the command; otherwise they are empty
+  bool assigns_;     // every agent knows stored addresses
+  bool inspects_;    // the next three have the instances before the command; otherwise they are empty
+  bool stores_all_;  // later commands will not inspect the instances
   std::vector<const model::ServiceInstance*> rows_;
   std::vector<model::AddressedInstance> previous_;  // in the order of rows_
   std::vector<std::uint32_t> claims_;               // sorted

@@ -9,8 +9,9 @@
 
 namespace mesh::server {
 
-// The address of an instance that has left is reserved for it at least this long.
+// The address of an instance that has left is reserved for it this long.
 inline constexpr Duration kInstanceQuarantine = hours(24);
+inline constexpr Duration kInstanceQuarantineMin = minutes(10);  // if no other address is left
 // A command inspects at most this many instances of a service. In a larger one, new instances use chunks.
 inline constexpr std::size_t kInspectedInstancesMax = 256;
 inline constexpr std::size_t kServiceChunksMax = 128;

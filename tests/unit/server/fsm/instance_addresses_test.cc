@@ -118,6 +118,17 @@ void load_rows(Applier& server, const State& state) {
   REQUIRE(server.machine.end_load(raft::Index(server.index)).ok());
 }
 
+void take_free_chunks(AddressSite& site) {
+  model::Name hoarder;
+  hoarder.service = "hoarder";
+  hoarder.address = "127.128.9.9";
+  for (std::uint32_t chunk = 0; chunk < model::AddressChunk::kCount; ++chunk)
+    if (!site.catalog().chunk_owners().contains(chunk)) hoarder.chunks.push_back(chunk);
+  State state = site.state();
+  REQUIRE(state.change({model::kTableNames, hoarder.service, encode(hoarder)}, site.index).ok());
+  load_rows(site, state);
+}
+
 // Follows the addresses of one service over time.
 struct AddressFaults {
   void observe(const Addresses& now) {
@@ -226,14 +237,7 @@ TEST_CASE("without a free chunk, an instance gets no address and takes none") {
   AddressSite site;
   site.add("web", 0, 300);
   const Addresses before = site.addresses("web");
-  model::Name hoarder;
-  hoarder.service = "hoarder";
-  hoarder.address = "127.128.9.9";
-  for (std::uint32_t chunk = 0; chunk < model::AddressChunk::kCount; ++chunk)
-    if (!site.catalog().chunk_owners().contains(chunk)) hoarder.chunks.push_back(chunk);
-  State state = site.state();
-  REQUIRE(state.change({model::kTableNames, hoarder.service, encode(hoarder)}, site.index).ok());
-  load_rows(site, state);
+  take_free_chunks(site);
 
   site.add("web", 300, 100);
   AddressFaults faults;
@@ -243,6 +247,38 @@ TEST_CASE("without a free chunk, an instance gets no address and takes none") {
   EXPECT_FALSE(faults.moved);
   EXPECT_FALSE(faults.passed_on);
   EXPECT_EQ(site.catalog().instance(kHost, "web-399")->mesh_address, model::kNoAddressLeft);
+}
+
+TEST_CASE("without a free chunk, a new instance takes the address of one that left long ago") {
+  AddressSite site;
+  site.add("web", 0, 300);
+  take_free_chunks(site);
+  site.add("web", 300, 100);
+  const Addresses before = site.addresses("web");
+  int number = 0;
+  while (!model::AddressChunk::containing(before.at(fmt::format("web-{}", number)))) ++number;
+  const std::uint32_t freed = before.at(fmt::format("web-{}", number));
+  site.remove("web", number);
+
+  site.add("web", 1000);
+  EXPECT_EQ(site.addresses("web").at("web-1000"), 0U);
+  site.time += kInstanceQuarantineMin + seconds(1);
+  site.add("web", 1001);
+  EXPECT_EQ(site.addresses("web").at("web-1001"), freed);
+}
+
+TEST_CASE("in a large service from before the upgrade, registering again gives an instance an address") {
+  AddressSite site;
+  site.churn(4700);
+  site.set_agent_level(model::kReleasedLevel);
+  site.add("web", 0, 300);
+  site.set_agent_level(model::kCommandLevel);
+  const Addresses before = site.addresses("web");
+  int number = 0;
+  while (before.at(fmt::format("web-{}", number)) != 0) ++number;
+  site.remove("web", number);
+  site.add("web", number);
+  EXPECT_NE(site.addresses("web").at(fmt::format("web-{}", number)), 0U);
 }
 
 TEST_CASE("instances that a restore removes get their addresses back in any order") {
