@@ -72,17 +72,19 @@ struct TrafficQuery {
   MESH_MESSAGE(TrafficQuery, MESH_TRAFFIC_QUERY_FIELDS)
 };
 
-#define MESH_TRAFFIC_GROUP_FIELDS(F)               \
-  F(1, std::string, name, "Name", "")              \
-  F(2, double, calls, "Calls", "per second")       \
-  F(3, double, errors, "Errors", "share of calls") \
-  F(4, double, retried, "Retried", "per second")   \
-  F(5, double, median, "Median", "seconds")        \
-  F(6, double, p99, "P99", "seconds")              \
+#define MESH_TRAFFIC_GROUP_FIELDS(F)                                                                         \
+  F(1, std::string, name, "Name", "")                                                                        \
+  F(2, double, calls, "Calls", "per second")                                                                 \
+  F(3, double, errors, "Errors", "share of calls")                                                           \
+  F(4, double, retried, "Retried", "per second")                                                             \
+  F(5, double, median, "Median", "seconds")                                                                  \
+  F(6, double, p99, "P99", "seconds")                                                                        \
   F(7, double, client_errors, "ClientErrors", "share of calls with a 4xx that is not in Errors", kOmitEmpty) \
-  F(8, std::optional<double>, mean, "Mean", "seconds per request or turn; absent if not measured", kOmitEmpty) \
-  F(9, std::optional<double>, round_trip, "RoundTrip", "seconds, by host or caller-host", kOmitEmpty) \
-  F(10, std::optional<double>, error_replies, "ErrorReplies", "share of replies; absent if not measured", kOmitEmpty)
+  F(8, std::optional<double>, mean, "Mean", "seconds per request or turn; absent if not measured",           \
+    kOmitEmpty)                                                                                              \
+  F(9, std::optional<double>, round_trip, "RoundTrip", "seconds, by host or caller-host", kOmitEmpty)        \
+  F(10, std::optional<double>, error_replies, "ErrorReplies", "share of replies; absent if not measured",    \
+    kOmitEmpty)
 struct TrafficGroup {
   MESH_MESSAGE(TrafficGroup, MESH_TRAFFIC_GROUP_FIELDS)
 };

@@ -1,6 +1,6 @@
-#include "agent/doctor/peering.h"
+#include "agent/doctor/peers/peering.h"
 
-#include "agent/doctor/peer_references.h"
+#include "agent/doctor/peers/peer_references.h"
 #include "model/plan/config_entries.h"
 #include "tests/test.h"
 #include "tests/unit/agent/peer_rows.h"

@@ -1,4 +1,4 @@
-#include "agent/doctor/peer_references.h"
+#include "agent/doctor/peers/peer_references.h"
 
 #include <set>
 

@@ -1,4 +1,4 @@
-#include "agent/doctor/peering.h"
+#include "agent/doctor/peers/peering.h"
 
 #include <fmt/ranges.h>
 
