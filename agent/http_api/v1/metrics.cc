@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/telemetry/log_watch.h"
 #include "base/text/time_text.h"
+#include "model/telemetry/metric_visibility.h"
 #include "net/loop/loop.h"
 
 namespace mesh::agent {
@@ -20,7 +21,12 @@ constexpr Duration kMetricsEvery = seconds(10);  // Consul's interval
 
 bool accepts(const net::HttpHeaders& headers, std::string_view word) { return headers.get("Accept").value_or("").find(word) != std::string_view::npos; }
 
-net::HttpResponse prometheus(const Call& call) { return metrics_response(call.parts().metrics, call.headers()); }
+net::HttpResponse prometheus(Call& call) {
+  const MetricRegistry* metrics = call.parts().metrics;
+  net::HttpResponse response = metrics_response(metrics, call.headers());
+  if (metrics != nullptr) model::hide_unreadable_series(response.body, *metrics, call.rights());
+  return response;
+}
 
 bool wants_prometheus(const Call& call) {
   return call.target().query.get("format").value_or("") == "prometheus" || accepts(call.headers(), kOpenMetrics) || accepts(call.headers(), "version=0.0.4");
@@ -52,10 +58,11 @@ void write_sample(JsonWriter& out, const MetricSample& sample) {
   out.end_object();
 }
 
-void write_metrics(JsonWriter& out, const MetricRegistry* metrics) {
+void write_metrics(JsonWriter& out, const MetricRegistry* metrics, const model::Rights& rights) {
   std::vector<std::string> lists(3);  // by kind
   if (metrics != nullptr) {
-    metrics->each([&lists](const MetricSample& sample) {
+    metrics->each([&](const MetricSample& sample) {
+      if (!model::may_read_series(rights, sample)) return;
       std::string& list = lists[static_cast<std::size_t>(sample.kind)];
       if (!list.empty()) list += ',';
       JsonWriter json(list);
@@ -100,15 +107,15 @@ void handlers::metrics(std::unique_ptr<Call> call) { call->reply(prometheus(*cal
 
 void handlers::agent_metrics(std::unique_ptr<Call> call) {
   if (wants_prometheus(*call)) return call->reply(prometheus(*call));
-  call->reply(call->json([&call](JsonWriter& out) { write_metrics(out, call->parts().metrics); }));
+  call->reply(call->json([&call](JsonWriter& out) { write_metrics(out, call->parts().metrics, call->rights()); }));
 }
 
 void handlers::agent_metrics_stream(std::unique_ptr<Call> call) {
   const MetricRegistry* metrics = call->parts().metrics;
   LineStream::start(std::move(call), {.content_type = "application/json", .every = kMetricsEvery},
-                    [metrics](const model::Rights&, std::string& out) {
+                    [metrics](const model::Rights& rights, std::string& out) {
                       JsonWriter json(out);
-                      write_metrics(json, metrics);
+                      write_metrics(json, metrics, rights);
                       out += '\n';
                       return true;
                     });
