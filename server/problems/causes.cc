@@ -368,7 +368,7 @@ class SymptomDiagnosis {
                                           several_hosts || to.empty() ? "several other hosts" : to));
     } else {
       problem_.node = to;
-      const std::string target = to.empty() ? "several hosts of " + service_ : "host " + to;
+      const std::string target = to.empty() ? "a host of " + service_ : "host " + to;
       const std::string origin = from.empty() || several_callers ? "" : " from " + from;
       conclude("unreachable-host",
                fmt::format("The mesh port of {} cannot be reached{}: it is blocked, loses "

@@ -49,12 +49,6 @@ bool shows_hop(model::Rights& rights, const model::ProblemHop& hop) {
           (!hop.source.empty() && shows_calls_of(rights, hop.source)));
 }
 
-// Agents measure resources, so they need the same permission as doctor's findings.
-bool shows_resource(model::Rights& rights, const model::Problem& problem) {
-  if (!problem.node.empty()) return rights.shows(to_read(AclResource::Agent, problem.node));
-  return !problem.named_agents.empty() || shows_all(rights, AclResource::Agent);
-}
-
 bool shows_details(model::Rights& rights, const model::Problem& problem) {
   using enum model::DetailAccess;
   const model::DetailAccess access = problem.rule->access;
@@ -75,7 +69,6 @@ bool shows_details(model::Rights& rights, const model::Problem& problem) {
          all(problem.callers, [&](const auto& caller) { return endpoint(caller.name); }) &&
          all(problem.named_nodes, node) && all(problem.named_agents, agent) &&
          all(problem.path, [&](const auto& hop) { return shows_hop(rights, hop); }) &&
-         (problem.resource.empty() || shows_resource(rights, problem)) &&
          all(problem.named_kinds, [&](const auto& kind) { return shows_change_kind(rights, problem, kind); });
 }
 

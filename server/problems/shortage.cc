@@ -193,7 +193,8 @@ void name_shortage(model::Problem& problem, const Shortage& shortage, bool cause
   problem.cause = cause + " " + problem.cause;
   problem.actions.insert(problem.actions.begin(), advice_action(fmt::format("{}: {}", place, rule.advice)));
   problem.resource = enum_text(resource);
-  problem.named_agents.push_back(node);
+  // The state of an instance is part of its service. That of a host is its agent's, like a finding.
+  if (host_wide || !shift.where.empty()) problem.named_agents.push_back(node);
   problem.named_nodes.push_back(node);
   if (problem.rule.in({"unknown", "instance", "path", "host", "stalled"})) problem.rule = "resource";
   if (!shift.where.empty()) problem.node = node;  // a file system or a parent cgroup, which others share
@@ -206,6 +207,11 @@ void name_shortage(model::Problem& problem, const Shortage& shortage, bool cause
 
 void name_calm_resources(model::Problem& problem, const ProblemInput& input, const ShortageQuery& query) {
   const std::vector<PlaceReports> places = reported_places(input, query);
+  const auto has_backlog = [&query](const PlaceReports& place) {
+    return place.shift(place.instance, Resource::ListenQueue, query.range) != nullptr;
+  };
+  if (std::ranges::any_of(places, has_backlog))
+    problem.cause += fmt::format(" New connections are waiting for {} to accept them.", query.service);
   std::vector<std::string> calm;
   for (const Resource resource : {Resource::Cpu, Resource::Memory, Resource::Io}) {
     const auto has_enough = [&](const PlaceReports& place) {
@@ -224,7 +230,6 @@ void name_calm_resources(model::Problem& problem, const ProblemInput& input, con
   }
   problem.cause += fmt::format(" {} waits no more than usual for {}.",
                                query.instance.empty() ? query.service : "That instance", name_list(calm));
-  for (const PlaceReports& place : places) problem.named_agents.push_back(place.node);
 }
 
 }  // namespace mesh::server

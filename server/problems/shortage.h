@@ -29,7 +29,7 @@ struct Shortage {
 // Puts it first in the problem's cause and actions. A host's shortage makes it a problem of that host, unless
 // the service may have `caused` it.
 void name_shortage(model::Problem& problem, const Shortage& shortage, bool caused = false);
-// Adds to the cause which resources were measured and calm.
+// Adds to the cause which resources were measured and calm, and whether connections are queueing.
 void name_calm_resources(model::Problem& problem, const ProblemInput& input, const ShortageQuery& query);
 
 }  // namespace mesh::server

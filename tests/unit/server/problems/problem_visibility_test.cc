@@ -35,15 +35,12 @@ TEST_CASE("a problem's path needs the permission to read each service on it") {
   }
 }
 
-TEST_CASE("a problem's resource needs the permission to read the agent that measured it") {
+TEST_CASE("a host's resource needs the permission to read its agent") {
   model::Problem problem = slow_database();
   problem.resource = "memory";
-  bool names_host = true;
-  SUBCASE("its node") { problem.node = "b"; }
-  SUBCASE("an agent that it quotes") { problem.named_agents = {"b"}; }
-  SUBCASE("an unnamed host") { names_host = false; }
+  problem.named_agents = {"b"};
   EXPECT_EQ(seen_by(all_but(AclResource::Agent, "b"), problem).resource, "");
-  EXPECT_EQ(seen_by(all_but(AclResource::Agent, "other"), problem).resource, names_host ? "memory" : "");
+  EXPECT_EQ(seen_by(all_but(AclResource::Agent, "other"), problem).resource, "memory");
 }
 
 }  // namespace mesh::server::problem_visibility_test

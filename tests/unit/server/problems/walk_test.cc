@@ -79,6 +79,7 @@ TEST_CASE("walk: a slow database is named with its path, and with the resources 
   EXPECT(names(problem, "db responds in 1.3 s instead of 4.2 ms"));
   EXPECT(names(problem, "db waits no more than usual for CPU, memory and disk time."));
   EXPECT(advises(problem, "locks and slow queries"));
+  EXPECT(problem.named_agents.empty());  // its team needs no agent:read
   REQUIRE_EQ(problem.path.size(), 3U);
   EXPECT_EQ(problem.path[0].source, "edge");
   EXPECT_EQ(problem.path[2].destination, "db");
@@ -196,6 +197,15 @@ TEST_CASE("walk: a crash loop is explained by the kills for lack of memory") {
   REQUIRE_EQ(shop.problems.size(), 1U);
   EXPECT_EQ(shop.problems[0].resource, "out-of-memory");
   EXPECT(names(shop.problems[0], "Instance api-b of api on b was killed for lack of memory."));
+}
+
+TEST_CASE("walk: a listen queue is mentioned, but not as the cause") {
+  Shop shop;
+  shop.run_short("b", "api", Resource::ListenQueue, 40);
+  shop.own_time = 2;
+  const model::Problem problem = shop.problem();
+  EXPECT_EQ(problem.resource, "");
+  EXPECT(names(problem, "New connections are waiting for api to accept them."));
 }
 
 TEST_CASE("walk: a CPU quota is named, and its problem stays when the check passes again") {
