@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "agent/http_api/line_stream.h"
+#include "agent/http_api/mesh/metric_visibility.h"
 #include "agent/http_api/mesh/relay.h"
 #include "agent/http_api/routes.h"
 #include "agent/http_api/v1/shapes.h"
@@ -9,7 +10,6 @@
 #include "base/clock.h"
 #include "base/telemetry/log_watch.h"
 #include "base/text/time_text.h"
-#include "model/telemetry/metric_visibility.h"
 #include "net/loop/loop.h"
 
 namespace mesh::agent {
@@ -24,7 +24,7 @@ bool accepts(const net::HttpHeaders& headers, std::string_view word) { return he
 net::HttpResponse prometheus(Call& call) {
   const MetricRegistry* metrics = call.parts().metrics;
   net::HttpResponse response = metrics_response(metrics, call.headers());
-  if (metrics != nullptr) model::hide_unreadable_series(response.body, *metrics, call.rights());
+  if (metrics != nullptr) hide_unreadable_series(response.body, *metrics, call.rights());
   return response;
 }
 
@@ -62,7 +62,7 @@ void write_metrics(JsonWriter& out, const MetricRegistry* metrics, const model::
   std::vector<std::string> lists(3);  // by kind
   if (metrics != nullptr) {
     metrics->each([&](const MetricSample& sample) {
-      if (!model::may_read_series(rights, sample)) return;
+      if (!may_read_series(rights, sample)) return;
       std::string& list = lists[static_cast<std::size_t>(sample.kind)];
       if (!list.empty()) list += ',';
       JsonWriter json(list);

@@ -1,11 +1,11 @@
 // Lets an agent's workers share one handshake per host and report (link_probes.h). No I/O; any thread.
 #pragma once
 
-#include <mutex>
 #include <optional>
 #include <string>
 #include <unordered_map>
 
+#include "base/monitor.h"
 #include "base/time.h"
 
 namespace mesh::proxy {
@@ -25,9 +25,12 @@ class HandshakeTable {
     std::optional<Duration> round_trip;
   };
 
-  mutable std::mutex mutex_;
-  std::unordered_map<std::string, Entry> entries_;  // only those that were claimed recently
-  MonoTime next_prune_{};
+  struct State {
+    std::unordered_map<std::string, Entry> entries;  // only those that were claimed recently
+    MonoTime next_prune{};
+  };
+
+  Monitor<State> state_;
 };
 
 }  // namespace mesh::proxy

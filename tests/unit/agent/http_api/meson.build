@@ -1,6 +1,6 @@
 unit_http_api = executable('unit_http_api',
   'security_fields_test.cc',
-  'access_test.cc', 'api_fixture.cc', 'blocking_test.cc', 'v1/config_entries_test.cc', 'contract_test.cc',
+  'access_test.cc', 'api_fixture.cc', 'blocking_test.cc', 'v1/config_entries_test.cc', 'contract_test.cc', 'metric_visibility_test.cc',
   'partial_test.cc', 'pool_test.cc', 'reads_test.cc', 'routes_test.cc', 'v1/sessions_test.cc', 'v1/snapshot_test.cc', 'v1/tap_test.cc',
   'sites_test.cc', 'mesh/fresh_view_test.cc',
   'static_files_test.cc', 'v1/traffic_test.cc', 'mesh/relay_stream_test.cc', 'mesh/silences_test.cc', 'mesh/ui_sessions_test.cc', 'writes_test.cc', 'nomad_rejections_test.cc',

@@ -8,12 +8,12 @@
 #include "base/telemetry/metrics.h"
 #include "model/acl/rights.h"
 
-namespace mesh::model {
+namespace mesh::agent {
 
-[[nodiscard]] bool may_read_series(const Rights& rights, const MetricSample& series);
+[[nodiscard]] bool may_read_series(const model::Rights& rights, const MetricSample& series);
 
 // `text` has just been rendered from `metrics`. Removes the series of each family in which `rights` may not
 // read one.
-void hide_unreadable_series(std::string& text, const MetricRegistry& metrics, const Rights& rights);
+void hide_unreadable_series(std::string& text, const MetricRegistry& metrics, const model::Rights& rights);
 
-}  // namespace mesh::model
+}  // namespace mesh::agent
