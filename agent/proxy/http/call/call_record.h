@@ -35,6 +35,10 @@ class CallRecord {
     response_headers_ = std::make_unique<net::HttpHeaders>(headers);
   }
 
+  // `time`, or when the client gave up if that was earlier.
+  [[nodiscard]] MonoTime waited_until(MonoTime time) const {
+    return abandoned_ms_ == 0 ? time : std::min(time, arrived_at_ + milliseconds(abandoned_ms_));
+  }
   // Notes that reports include its time up to `age`, in whole milliseconds. Returns the part that is new.
   [[nodiscard]] Duration tally_until(Duration age);
   [[nodiscard]] Duration tallied() const { return milliseconds(tallied_ms_); }

@@ -13,7 +13,7 @@ std::optional<Duration> waited_for_response(const HttpCall& call, const model::C
   const bool has_headers = end.responded && answered > call.record().arrived_at();
   if (has_headers) until = std::min(until, answered);
   if (!call.has_whole_request()) return std::nullopt;
-  return std::max(until - call.record().received_at(), Duration{});
+  return std::max(call.record().waited_until(until) - call.record().received_at(), Duration{});
 }
 
 }  // namespace
@@ -77,8 +77,8 @@ void tally_if_waiting(const HttpCalls& calls, HttpCall& call) {
   if (call.status() != 0 || !call.instances().has_chosen() || !call.has_whole_request()) return;
   const MonoTime now = calls.worker().loop().now();
   const bool stuck = now - call.record().received_at() >= kStuckCallTime;
-  const Duration waited =
-      call.record().tally_until(std::min(now - call.record().received_at(), kTimedRequestMax));
+  const Duration age = call.record().waited_until(now) - call.record().received_at();
+  const Duration waited = call.record().tally_until(std::min(age, kTimedRequestMax));
   if (!stuck && waited == Duration{}) return;
   const HttpOrigin& from = calls.origin();
   calls.worker().call_tally().count_in_flight(

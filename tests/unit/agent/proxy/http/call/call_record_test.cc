@@ -17,7 +17,9 @@ TEST_CASE("a request counts as abandoned if its client closed while waiting, unl
   record.on_request_end(kArrival + seconds(2));
   record.on_client_closed(kArrival + seconds(2) + milliseconds(1));  // a half-close
   EXPECT_EQ(record.conclude(response(200)).status, 200);
+  EXPECT(record.waited_until(kArrival + seconds(9)) == kArrival + seconds(9));
   record.on_client_closed(kArrival + seconds(3));
+  EXPECT(record.waited_until(kArrival + seconds(9)) == kArrival + seconds(3));
   const model::CallEnd end = record.conclude(response(200));
   EXPECT(end.reason == ReasonCode::ResetBySource);
   EXPECT(end.took == seconds(3));
