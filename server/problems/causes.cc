@@ -714,7 +714,7 @@ class SymptomDiagnosis {
     if (!possible || !problem_.resource.empty() || problem_.id != "service " + problem_.service) return;
     std::optional<Shortage> shortage = find_shortage(context_.input, shortage_query());
     const bool own = overloaded || located_.change;
-    if (!shortage && !own && hop_.waits && !instance_.stands_out) {
+    if (!shortage && !own && hop_.waits && !instance_.stands_out && !symptom_.silent) {
       // The time is measured at the caller's agent, which waits for its own host, too.
       shortage =
           find_shortage(context_.input, {hop_.pair.first, {}, located_.range(), shortage_query().wait});

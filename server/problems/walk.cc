@@ -134,9 +134,9 @@ const std::vector<Walk::Branch>& Walk::branches(const std::string& service, cons
     for (Hop& hop : hops) {
       hop.cue = cue;
       const float share = share_of(hop, harm, excess) * (followed_.contains(hop.pair) ? kFollowedBonus : 1);
-      if (share < kBranchShareMin || (starved && cue == Cue::Time && share < kNearlyAllShare) ||
-          is_callers_doing(hop, harm.range))
-        continue;
+      if (share < kBranchShareMin || is_callers_doing(hop, harm.range)) continue;
+      // A starved host also inflates the times that its agent measures.
+      if (starved && cue == Cue::Time && share < kNearlyAllShare && !is_confirmed(hop, harm.range)) continue;
       total += share;
       // A database that is slow also reports its own timeouts.
       if (cue == Cue::ErrorReplies && hop.change.is_slower(4, kFailureWaitMin)) hop.cue = Cue::Time;
@@ -224,6 +224,18 @@ float Walk::share_of(const Hop& hop, const Harm& harm, const Excess& excess) con
     }
   }
   return 0;
+}
+
+// Whether the hop can fill a pool, and measurements at its destination agree that it is slow.
+bool Walk::is_confirmed(const Hop& hop, StepRange range) const {
+  if (!can_fill_pool(hop.change)) return false;
+  const std::string& service = hop.pair.second;
+  const std::optional<Shortage> shortage =
+      find_shortage(input_, {service, {}, range, hop.change.added_wait()});
+  return (shortage && !shortage->host_wide) ||
+         std::ranges::any_of(graph_.calls_from(service), [range](const PairWindows::value_type* call) {
+           return can_fill_pool(call->second.history.compare(range));
+         });
 }
 
 bool Walk::has_own_cause(const std::string& service, StepRange range) const {

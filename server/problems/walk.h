@@ -57,6 +57,7 @@ class Walk {
   [[nodiscard]] HopChange measure(PairWindow& window, StepRange range);
   [[nodiscard]] float share_of(const Hop& hop, const Harm& harm, const Excess& excess) const;
   [[nodiscard]] bool has_own_cause(const std::string& service, StepRange range) const;
+  [[nodiscard]] bool is_confirmed(const Hop& hop, StepRange range) const;
   [[nodiscard]] bool is_callers_doing(const Hop& hop, StepRange range) const;
   [[nodiscard]] const Branch* leave_cycle(std::vector<const Branch*>& path, std::size_t entry);
 

@@ -324,6 +324,22 @@ TEST_CASE("walk: a throttled neighbor does not make a host short of CPU") {
   EXPECT_EQ(shop.problem().rule, "unknown");
 }
 
+TEST_CASE("walk: a busy host does not hide a throttled database that fills its caller's pool") {
+  Shop shop;
+  shop.run_short("b", "", Resource::Cpu, 0.9);
+  shop.run_short("b", "api", Resource::Cpu, 0.7);
+  shop.run_short("c", "db", Resource::CpuQuota, 1);
+  shop.db_time = 1.3;
+  shop.own_time = 2;  // in the pool's queue
+  const model::Problem problem = shop.problem();
+  EXPECT_EQ(problem.service, "db");
+  EXPECT_EQ(problem.resource, "cpu-quota");
+}
+
+TEST_CASE("walk: the time of a hop whose calls all hang is at most the period") {
+  EXPECT(HopTally{.steps = 4, .waited = 160}.figures().time == 40);
+}
+
 TEST_CASE("walk: a database that makes its caller's checks fail is listed first") {
   Shop shop;
   for (const char* host : {"a", "b", "c"}) shop.set_check(host, "api", CheckStatus::Critical);
