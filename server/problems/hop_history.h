@@ -11,6 +11,7 @@ struct StepRange {
   WallTime since;
   WallTime until;
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): it misreads the comparison with 0
   friend auto operator<=>(const StepRange&, const StepRange&) = default;
 };
 

@@ -35,6 +35,7 @@ class Walk {
     bool fails = false;
     bool waits = false;
 
+    // NOLINTNEXTLINE(modernize-use-nullptr): it misreads the comparison with 0
     friend auto operator<=>(const Harm&, const Harm&) = default;
   };
   // What all callers of a service see, per second.
