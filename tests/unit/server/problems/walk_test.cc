@@ -1,4 +1,5 @@
 // Whether the added time and errors lead to the place where they arise, and to its cause.
+#include "server/problems/hop_history.h"
 #include "tests/unit/server/problems/simulated_mesh.h"
 
 namespace mesh::server::problem_finder_test {
@@ -337,7 +338,8 @@ TEST_CASE("walk: a busy host does not hide a throttled database that fills its c
 }
 
 TEST_CASE("walk: the time of a hop whose calls all hang is at most the period") {
-  EXPECT(HopTally{.steps = 4, .waited = 160}.figures().time == 40);
+  const HopTally hung{.steps = 4, .waited = 160};
+  EXPECT(hung.figures().time == 40.0);
 }
 
 TEST_CASE("walk: a database that makes its caller's checks fail is listed first") {
