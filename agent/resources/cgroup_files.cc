@@ -76,7 +76,7 @@ CgroupCounters CgroupFiles::counters(const std::string& path) const {
   return counters;
 }
 
-// Kernels without pids.events.local count a refused fork in the cgroup that forked, whoever has the limit.
+// Kernels without pids.events.local count a refused fork in the forking cgroup, not the limited one.
 CgroupCounters CgroupFiles::parent_counters(const std::string& path) const {
   return limit_counters(path, "events.local");
 }

@@ -44,7 +44,7 @@ struct DiskSpace::Reader {
   void list_mounts() {
     const auto text = read_file(mountinfo_path, kMountinfoBytesMax);
     points = local_mount_points(text.ok() ? std::string_view(*text) : "");
-    listed = text.ok() || text.error().code == Code::Overloaded;  // it will not get shorter by itself
+    listed = text.ok() || text.error().code == Code::Overloaded;  // a retry would not shorten it
   }
 
   std::string mountinfo_path;
