@@ -84,6 +84,7 @@ inline constexpr std::array kReleases = {
   F(kSilenceGraceLevel, 6, "serfHealth marks the first seconds of a silence")                               \
   F(kStoredAddressesLevel, 6, "an instance's mesh address is stored if its hash collides")                  \
   F(kProtectionLevel, 6, "an intention can close its service's ports")                                      \
+  F(kPeopleLevel, 6, "people and groups as callers")                                                        \
   F(kCallerRecordLevel, 6, "the record of callers has direct connections, and states its gaps")
 
 #define MESH_FEATURE_CONSTANT(name, level, summary) inline constexpr std::uint32_t name = level;

@@ -28,7 +28,7 @@ server_lib = static_library('server',
   cpp_pch: pch, dependencies: [base, model, net, federation, gossip_driver, raft, storage, rate_shares, shared_pch], kwargs: hot)
 server_cold_lib = static_library('server_cold',
   'fsm/apply_revocations.cc', 'ca/certificate_list.cc', 'fsm/apply_init.cc', 'fsm/apply_restore.cc', 'fsm/apply_roots.cc', 'ca/ca.cc',
-  'ca/ca_key.cc', 'ca/ca_service.cc', 'ca/jwt_service.cc', 'bootstrap/create_cluster.cc', 'consensus/disk_speed.cc', 'membership/health_duty.cc',
+  'ca/ca_key.cc', 'ca/ca_service.cc', 'ca/jwt_service.cc', 'ca/person_service.cc', 'fsm/apply_people.cc', 'bootstrap/create_cluster.cc', 'consensus/disk_speed.cc', 'membership/health_duty.cc',
   'state/peer_history.cc', 'consensus/host_metrics.cc', 'bootstrap/identity.cc', 'auth/identity_service.cc', 'auth/issue.cc',
   'bootstrap/join_cluster.cc', 'auth/keyring_service.cc', 'auth/late_refusals.cc', 'ca/leaf_plan.cc', 'auth/login_keys.cc',
   'auth/login_command.cc', 'auth/oidc_secrets.cc', 'auth/oidc_service.cc',

@@ -25,6 +25,7 @@
 #include "server/auth/token_secret_service.h"
 #include "server/ca/ca_service.h"
 #include "server/ca/jwt_service.h"
+#include "server/ca/person_service.h"
 #include "server/consensus/loop_metrics.h"
 #include "server/forwarding/forward_service.h"
 #include "server/frontend/state_feed.h"
@@ -159,6 +160,7 @@ void Server::make_services(const ServerOptions& options) {
   add_service<KeyringService>(options.keyring_settle);
   add_service<CaService>();
   add_service<JwtService>();
+  add_service<PersonService>();
   add_service<GatewayKeyService>();
   add_service<RefreshService>();
   add_service<LoginService>();

@@ -23,11 +23,12 @@ void Worker::take(ProxySnapshotPtr snapshot) {
     for (Connection* connection : connections_.all()) connection->recheck();
     context_.mirrors().recheck();
   }
-  if (before->identities->trust != now.identities->trust || before->removed != now.removed || before->revoked != now.revoked || before->sites != now.sites)
+  if (before->identities->trust != now.identities->trust || before->removed != now.removed || before->revoked != now.revoked || before->sites != now.sites ||
+      before->people != now.people)
     connections_.recheck_peers(*before);
   if (before->endpoints != now.endpoints) update_endpoints(*before->endpoints);
   if (before->unloaded != now.unloaded || before->compiling != now.compiling || before->identities != now.identities || before->instances != now.instances ||
-      before->callers != now.callers)
+      before->callers != now.callers || before->people != now.people)
     context_.loader().on_snapshot();
   if (before->demand != now.demand) report_services_in_use();
   if (udp_) udp_->on_snapshot();

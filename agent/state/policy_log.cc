@@ -30,7 +30,9 @@ auto policy_tables(const model::Catalog& catalog) {
                     model::kTableRevocations,
                     model::kTableExtendedConfig,
                     model::kTablePeerings,
-                    model::kTableGatewayConfig};
+                    model::kTableGatewayConfig,
+                    model::kTablePrincipals,
+                    model::kTableForwarders};
 }
 
 // Empty if a log cannot hold the change.

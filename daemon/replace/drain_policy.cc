@@ -16,7 +16,8 @@ Status check_rules_understood(const model::Catalog& catalog, const PolicyUpdate&
   for (const model::RowChange& row : update.rows) {
     const bool is_rule = row.table_id == model::kTableIntentions || row.table_id == model::kTableGrants ||
                          row.table_id == model::kTableRemovals || model::is_config_table(row.table_id) ||
-                         row.table_id == model::kTableRevocations || row.table_id == model::kTablePeerings;
+                         row.table_id == model::kTableRevocations || row.table_id == model::kTablePeerings ||
+                         row.table_id == model::kTablePrincipals || row.table_id == model::kTableForwarders;
     if (is_rule && catalog.row(row.table_id, row.key) != row.value)
       return error(Code::Unsupported, "the policy uses a feature of a newer release");
   }

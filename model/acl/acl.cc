@@ -11,6 +11,7 @@
 #include "model/faults.h"
 #include "model/acl/login.h"
 #include "model/names.h"
+#include "model/policy/principal.h"
 
 namespace mesh::model {
 
@@ -41,6 +42,7 @@ constexpr AclTemplate kAclTemplates[] = {
      "agent_prefix \"\" { policy = \"read\" }\nnode_prefix \"\" { policy = \"write\" }\nservice_prefix \"\" { policy = \"write\" }\nkey_prefix \"\" { policy = \"read\" }\n"},
     {"builtin/nomad-server", "Grants the permissions that a Nomad server needs.",
      "acl = \"write\"\nmesh = \"write\"\nagent_prefix \"\" { policy = \"read\" }\nnode_prefix \"\" { policy = \"write\" }\nservice_prefix \"\" { policy = \"write\" }\n"},
+    {kPersonTemplate, "In a binding rule of single sign-on, makes the user a person whom intentions can name. Grants no API access.", ""},
     {"builtin/service", "Allows a service to register and discover other services.",
      "service \"{{.Name}}\" { policy = \"write\" }\nservice \"{{.Name}}-sidecar-proxy\" { policy = \"write\" }\n"
      "service_prefix \"\" { policy = \"read\" }\nnode_prefix \"\" { policy = \"read\" }\n"},

@@ -172,6 +172,14 @@ Status check_selector(const JwtLogin& config, std::string_view selector) {
   return filter.ok() ? Status() : error(Code::Invalid, "Selector: {}", filter.error().message);
 }
 
+std::vector<std::string> mapped_list(const JwtLogin& config, const JsonValue& claims, std::string_view name) {
+  const JsonValue mapped = mapped_claims(config, claims, verified_claim);
+  std::vector<std::string> values;
+  if (const JsonValue* list = mapped.find("list")->find(name))
+    for (const JsonValue& item : list->items()) values.emplace_back(item.string().value_or(""));
+  return values;
+}
+
 bool has_mapped_claims(const JwtLogin& config, const JsonValue& claims) {
   const auto is_present = [&claims](const auto& mapping) {
     const JsonValue* claim = claim_at(claims, mapping.first, any_claim);

@@ -32,6 +32,8 @@ void login_faults(const AclObject& object, Faults& faults);
 [[nodiscard]] Status check_claims(const JwtLogin& config, const JsonWebToken& token, WallTime now);
 // Adds the permissions to `bare`. Denied: no rule gives anything. A rule gives nothing whose name lacks a claim, or is of no role or policy.
 [[nodiscard]] Result<AclObject> bound_token(const Catalog& catalog, const AclObject& method, const JsonValue& claims, AclObject bare = {});
+// The values of list.NAME, as selectors see them.
+[[nodiscard]] std::vector<std::string> mapped_list(const JwtLogin& config, const JsonValue& claims, std::string_view name);
 // Whether every claim that the auth method maps is present.
 [[nodiscard]] bool has_mapped_claims(const JwtLogin& config, const JsonValue& claims);
 [[nodiscard]] inline Duration leeway_of(const JwtLogin& config) { return config.leeway == Duration{} ? kLoginLeewayDefault : config.leeway; }

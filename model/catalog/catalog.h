@@ -48,6 +48,7 @@
 #include "model/peering/service_key.h"
 #include "model/policy/grant.h"
 #include "model/policy/intention.h"
+#include "model/policy/principal.h"
 #include "model/service/name.h"
 #include "model/service/node.h"
 #include "model/service/prepared_query.h"
@@ -218,7 +219,7 @@ class Catalog {
     return table == kTableConfig ? config_ : table == kTableExtendedConfig ? extended_config_ : gateway_config_;
   }
   [[nodiscard]] std::size_t config_count() const { return config_.size() + extended_config_.size() + gateway_config_.size(); }
-  [[nodiscard]] std::size_t config_bytes() const { return config_bytes_; }  // of all entries, encoded
+  [[nodiscard]] std::size_t config_bytes() const { return bytes_.config; }  // of all entries, encoded
   [[nodiscard]] const RowTable<PreparedQuery>& queries() const { return queries_; }  // by id
   [[nodiscard]] std::vector<const CaRoot*> roots() const;
   [[nodiscard]] const Cluster* cluster() const { return cluster_.find({}); }  // null before cluster init
@@ -235,7 +236,9 @@ class Catalog {
   [[nodiscard]] AclMode acl_mode() const;
   [[nodiscard]] bool has_readable_secrets() const;
   [[nodiscard]] const RowTable<AclObject>& acl_rows() const { return acl_; }  // without what is built in
-  [[nodiscard]] std::size_t acl_bytes() const { return acl_bytes_; }          // of these, encoded
+  [[nodiscard]] std::size_t acl_bytes() const { return bytes_.acl; }          // of these, encoded
+  [[nodiscard]] const RowTable<Principal>& principals() const { return principals_; }  // by folded name; see acl_index()
+  [[nodiscard]] const RowTable<Forwarder>& forwarders() const { return forwarders_; }  // by node ID; likewise
 
   // --- servers
   [[nodiscard]] std::vector<const Server*> servers() const;  // in order of id
@@ -275,7 +278,7 @@ class Catalog {
   [[nodiscard]] const Catalog& stored_import(std::string_view alias) const;
   // Of a catalog from one of the two functions above: what counts against the peer's quota.
   [[nodiscard]] std::size_t import_rows() const { return nodes_.size() + instances_.size() + checks_.size() + config_.size(); }
-  [[nodiscard]] std::size_t import_bytes() const { return import_bytes_; }
+  [[nodiscard]] std::size_t import_bytes() const { return bytes_.imported; }
   [[nodiscard]] std::size_t imported_instance_count() const;  // over all peers
   // The mesh names of trusted peers' services. Name::service is the text of a ServiceKey.
   [[nodiscard]] std::vector<const Name*> imported_names() const;
@@ -341,6 +344,8 @@ class Catalog {
   void on_change(const RowTable<ConfigEntry>::Change& change, std::uint64_t index);
   void on_change(const RowTable<AclObject>::Change& change, std::uint64_t index);
   void on_change(const RowTable<AclSettings>::Change& change, std::uint64_t index);
+  void on_change(const RowTable<Principal>::Change&, std::uint64_t index) { acl_index_ = index; }
+  void on_change(const RowTable<Forwarder>::Change&, std::uint64_t index) { acl_index_ = index; }
   void on_change(const RowTable<PreparedQuery>::Change& change, std::uint64_t index);
   void on_change(const RowTable<Topic>::Change& change, std::uint64_t index);
   void on_change(const RowTable<Peering>::Change& change, std::uint64_t index);
@@ -405,6 +410,8 @@ class Catalog {
     visit(&Catalog::imported_names_, kTableImportedNames);
     visit(&Catalog::acl_settings_, kTableAclSettings);
     visit(&Catalog::gateway_config_, kTableGatewayConfig);
+    visit(&Catalog::principals_, kTablePrincipals);
+    visit(&Catalog::forwarders_, kTableForwarders);
   }
   void join_checks(InstanceView& view) const;
   [[nodiscard]] const RowTable<ConfigEntry>& config_rows(ConfigKind kind) const { return config_rows(config_table(kind)); }
@@ -433,6 +440,8 @@ class Catalog {
   RowTable<MeshGateway> gateways_;
   RowTable<Name> imported_names_;
   RowTable<AclSettings> acl_settings_;
+  RowTable<Principal> principals_;
+  RowTable<Forwarder> forwarders_;
   PersistentMap<Bytes, std::shared_ptr<Catalog>> imports_;  // the rows of the import tables, by import_prefix()
   bool is_import_ = false;                                  // this catalog is nested in another
   bool in_partial_catalog_ = false;
@@ -450,9 +459,12 @@ class Catalog {
   RowIndex<AclObject, AclNameOrder> acl_by_name_;
   PersistentMap<Bytes, AclObjectPtr> by_secret_hash_;
   PersistentMap<Bytes, std::shared_ptr<const ServiceInstance>> server_instances_;  // by server key
-  std::size_t acl_bytes_ = 0;
-  std::size_t config_bytes_ = 0;
-  std::size_t import_bytes_ = 0;
+  struct EncodedBytes {
+    std::size_t acl = 0;
+    std::size_t config = 0;
+    std::size_t imported = 0;
+  };
+  EncodedBytes bytes_;
 
   std::uint64_t index_ = 0;
   std::uint64_t base_index_ = 0;  // of the first snapshot: the least that any index is

@@ -26,6 +26,8 @@ Bytes key_of(const Grant& row) { return row.id; }
 Bytes key_of(const ConfigEntry& row) { return config_key(row.kind, row.name); }
 Bytes key_of(const AclObject& row) { return acl_key(row.kind, row.id); }
 Bytes key_of(const AclSettings&) { return {}; }
+Bytes key_of(const Principal& row) { return fold_name(row.name); }
+Bytes key_of(const Forwarder& row) { return row.node_id.text(); }
 Bytes key_of(const PreparedQuery& row) { return row.id; }
 Bytes key_of(const ClusterSettings&) { return {}; }
 Bytes key_of(const Topic& row) { return row.key; }
@@ -120,8 +122,8 @@ Status Catalog::change_in(RowTable<T>& table, const RowChange& row, std::uint64_
   if (change.same || (!change.before && !change.after)) return {};
   hashes_[row.table_id.value()] += change.hash_added;
   if (is_import_ && row.table_id != kTableTopics) {
-    if (change.before) import_bytes_ -= row.key.size() + encode(*change.before).size();
-    if (change.after) import_bytes_ += row.key.size() + row.value->size();
+    if (change.before) bytes_.imported -= row.key.size() + encode(*change.before).size();
+    if (change.after) bytes_.imported += row.key.size() + row.value->size();
   }
   if constexpr (std::is_same_v<T, NodeName>) {
     on_node_name(row.key, change, index);
@@ -310,8 +312,8 @@ void Catalog::on_change(const RowTable<Grant>::Change&, std::uint64_t index) { g
 
 void Catalog::on_change(const RowTable<ConfigEntry>::Change& change, std::uint64_t index) {
   config_index_ = index;
-  if (change.before) config_bytes_ -= encode(*change.before).size();
-  if (change.after) config_bytes_ += encode(*change.after).size();
+  if (change.before) bytes_.config -= encode(*change.before).size();
+  if (change.after) bytes_.config += encode(*change.after).size();
 }
 
 // The setting changes how tokens and prepared queries are shown.
@@ -323,11 +325,11 @@ void Catalog::on_change(const RowTable<AclObject>::Change& change, std::uint64_t
   acl_index_ = index;
   acl_by_name_.replace(change.before, change.after);
   if (change.before) {
-    acl_bytes_ -= encode(*change.before).size();
+    bytes_.acl -= encode(*change.before).size();
     const AclObjectPtr* owner = by_secret_hash_.find(change.before->secret_hash);
     if (owner != nullptr && *owner == change.before) by_secret_hash_.erase(change.before->secret_hash);
   }
-  if (change.after) acl_bytes_ += encode(*change.after).size();
+  if (change.after) bytes_.acl += encode(*change.after).size();
   if (change.after && !change.after->secret_hash.empty()) by_secret_hash_.set(change.after->secret_hash, change.after);
 }
 

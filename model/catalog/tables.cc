@@ -60,6 +60,8 @@ std::span<const TableDescriptor> table_descriptors() {
       {kTableKvTombstones, "kv-tombstones", Audience::Servers, OnRestore::Keep},
       {kTableSilences, "silences", Audience::Servers, OnRestore::Keep},
       {kTableAddressHolds, "address-holds", Audience::Servers, OnRestore::Keep},
+      {kTablePrincipals, "principals", Audience::Agents, OnRestore::Replace},
+      {kTableForwarders, "forwarders", Audience::Agents, OnRestore::Keep},
   };
   static_assert(std::size(kAll) == kTableLast.value());
   return kAll;

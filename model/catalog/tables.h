@@ -70,7 +70,9 @@ inline constexpr TableId kTableQuotas{43};
 inline constexpr TableId kTableKvTombstones{44};
 inline constexpr TableId kTableSilences{45};
 inline constexpr TableId kTableAddressHolds{46};
-inline constexpr TableId kTableLast = kTableAddressHolds;  // that this release knows
+inline constexpr TableId kTablePrincipals{47};
+inline constexpr TableId kTableForwarders{48};
+inline constexpr TableId kTableLast = kTableForwarders;  // that this release knows
 
 inline constexpr TableId kConfigTables[] = {kTableConfig, kTableExtendedConfig, kTableGatewayConfig};
 [[nodiscard]] inline bool is_config_table(TableId table) { return table == kTableConfig || table == kTableExtendedConfig || table == kTableGatewayConfig; }

@@ -26,6 +26,8 @@ CallerName CallerName::of_node(std::string_view node, std::string_view peer) {
   return of_service(node_source(node), peer);
 }
 
+bool CallerName::is_person() const { return is_person_source(text()); }
+
 std::string CallerName::budget_name() const {
   return is_remote() ? ServiceKey{std::string(peer()), std::string(kAnyService)}.text() : text();
 }

@@ -69,6 +69,8 @@ class CallerName : public QualifiedName {
 
   // A process in this cluster that belongs to no service.
   using QualifiedName::is_local_node;
+  // Such as person/alice@example.com, whose connections a host forwards.
+  [[nodiscard]] bool is_person() const;
   // The name under which it shares limits. A peer can create any number of callers, so they count as one.
   [[nodiscard]] std::string budget_name() const;
 

@@ -78,6 +78,7 @@ std::string node_source(std::string_view node_name) { return std::string(kNodeSo
 bool is_node_source(std::string_view source) { return source.starts_with(kNodeSourcePrefix); }
 
 std::string wildcard_for(std::string_view source) {
+  if (is_principal_source(source)) return std::string(kAnyPerson);
   const std::string_view name = RuleSource::parse(source).name;
   source.remove_suffix(name.size());
   return std::string(source).append(is_node_source(name) ? kAnyNode : kAnyService);
@@ -89,6 +90,7 @@ IntentionRules::IntentionRules(const std::vector<const Intention*>& intentions, 
   add_rules(intentions);
   set_grants(grants);
   if (sites == nullptr) return;
+  principals_ = sites->principals();
   set_exports(*sites);
   add_group_rules(*sites, intentions);
 }
@@ -100,6 +102,7 @@ IntentionRules IntentionRules::updated(const Catalog& catalog, const Catalog& ol
   };
   IntentionRules next = *this;
   next.default_action_ = catalog.default_action();
+  next.principals_ = catalog.principals();
   next.set_grants(grants_in_force(catalog, now));
   next.update_intentions(catalog, older);
   const bool groups_changed = has_changed(ConfigKind::SamenessGroup);
@@ -200,6 +203,13 @@ const IntentionRules::Rule* IntentionRules::find_rule(const std::string& key) co
   return found == nullptr ? nullptr : found->get();
 }
 
+const IntentionRules::Rule* IntentionRules::find_pair(const Table& table, std::string_view source, std::string_view destination) {
+  std::string key;
+  make_key(key, source, destination);
+  const SharedRule* found = table.find(key);
+  return found == nullptr ? nullptr : found->get();
+}
+
 const IntentionRules::Rule* IntentionRules::match_rule(std::string_view source, std::string_view destination) const {
   if (size() == 0) return nullptr;
   return match_by_precedence(source, destination, [this](const std::string& key) { return find_rule(key); });
@@ -292,6 +302,7 @@ Decision IntentionRules::by_permissions(const Rule& rule, const HttpFacts& reque
 
 Decision IntentionRules::decide(std::string_view source, std::string_view destination, const HttpFacts* request) const {
   if (is_peer_key(source)) return decide_remote(source, destination, request);
+  if (is_principal_source(source)) return decide_person(source, destination, request);
   if (const Rule* grant = match_grant(source, destination)) return {true, ReasonCode::Connected, grant->id, true};
   if (const Rule* rule = match_rule(source, destination)) return by_rule(*rule, request, default_action_);
   if (default_action_ == IntentionAction::Allow) return {true, ReasonCode::Connected, {}};
@@ -301,19 +312,25 @@ Decision IntentionRules::decide(std::string_view source, std::string_view destin
 }
 
 bool IntentionRules::is_compiled_for(std::string_view source, std::string_view destination) const {
+  const auto is_compiled = [](const Rule* rule) {
+    return std::ranges::all_of(rule->permissions, [](const CompiledPermission& one) { return !one.match || one.match->is_compiled(); });
+  };
+  if (is_principal_source(source)) return std::ranges::all_of(match_person(rules_, source, destination), is_compiled);
   if (!decide(source, destination).by_request) return true;
   const Rule* rule = match_rule(source, destination);
   if (rule == nullptr) rule = match_rule(RuleSource::parse(source).name, destination);  // a sibling's service
-  const auto is_compiled = [](const CompiledPermission& one) { return !one.match || one.match->is_compiled(); };
-  return rule == nullptr || std::ranges::all_of(rule->permissions, is_compiled);
+  return rule == nullptr || is_compiled(rule);
 }
 
 bool IntentionRules::allows_any(std::string_view source, std::string_view destination) const {
   const Decision decision = decide(source, destination);
-  const Rule* rule = decision.by_request ? match_rule(source, destination) : nullptr;
-  if (rule == nullptr) return decision.allowed;
-  return rule->permissions.empty() || default_action_ == IntentionAction::Allow ||
-         std::ranges::count(rule->permissions, IntentionAction::Allow, &CompiledPermission::action) != 0;
+  if (!decision.by_request) return decision.allowed;
+  const auto allows_some = [](const Rule* rule) {
+    return rule->permissions.empty() || std::ranges::count(rule->permissions, IntentionAction::Allow, &CompiledPermission::action) != 0;
+  };
+  if (is_principal_source(source)) return std::ranges::any_of(match_person(rules_, source, destination), allows_some);
+  const Rule* rule = match_rule(source, destination);
+  return rule == nullptr ? decision.allowed : default_action_ == IntentionAction::Allow || allows_some(rule);
 }
 
 bool IntentionRules::exports_to(std::string_view source, std::string_view destination) const {

@@ -20,6 +20,9 @@
 // sameness groups decide first. If none matches, a sibling's service is treated like the local service of
 // that name, and any other caller is denied.
 //
+// A person (model/policy/principal.h) is denied unless a rule names them, one of their groups or "person/*", in that
+// order. Neither "*" nor the default action applies. Whether they are signed in is not decided here (signed_in.h).
+//
 // Immutable once built; any thread. Cost of a decision: at most four look-ups in a tree of the rules, and as many for
 // grants and for the rules of sameness groups while there are any.
 #pragma once
@@ -36,10 +39,12 @@
 #include "base/text/json.h"
 #include "base/result.h"
 #include "base/time.h"
+#include "model/catalog/row_table.h"
 #include "model/peering/exports.h"
 #include "model/policy/grant.h"
 #include "model/routing/http_match.h"
 #include "model/policy/intention.h"
+#include "model/policy/principal.h"
 #include "model/reason_code.h"
 
 namespace mesh::model {
@@ -49,7 +54,7 @@ class Catalog;
 inline constexpr std::string_view kNodeSourcePrefix = "node/";
 [[nodiscard]] std::string node_source(std::string_view node_name);
 [[nodiscard]] bool is_node_source(std::string_view source);
-// The wildcard that matches this source: "*", "node/*", "peer/west/*" or "peer/west/node/*".
+// The wildcard that matches this source: "*", "node/*", "person/*", "peer/west/*" or "peer/west/node/*".
 [[nodiscard]] std::string wildcard_for(std::string_view source);
 
 // What the tokens of one request prove.
@@ -87,7 +92,7 @@ class IntentionRules {
  public:
   // No rules, default deny.
   IntentionRules() = default;
-  // `grants` are the active grants. `sites` supplies peerings, exports and sameness groups, and may be null.
+  // `grants` are the active grants. `sites` supplies peerings, exports, sameness groups and people, and may be null.
   IntentionRules(const std::vector<const Intention*>& intentions, IntentionAction default_action,
                  const std::vector<const Grant*>& grants = {}, const Catalog* sites = nullptr);
 
@@ -127,6 +132,7 @@ class IntentionRules {
   using Table = PersistentMap<std::string, SharedRule>;  // by folded destination, NUL, folded source
   using Exports = std::map<std::string, ExportPolicy, NameLess>;  // by peer
   [[nodiscard]] const Rule* find_rule(const std::string& key) const;
+  [[nodiscard]] static const Rule* find_pair(const Table& table, std::string_view source, std::string_view destination);
   [[nodiscard]] const Rule* match_rule(std::string_view source, std::string_view destination) const;
   [[nodiscard]] const Rule* match_grant(std::string_view source, std::string_view destination) const;
   [[nodiscard]] const ExportPolicy* exports_for(std::string_view peer) const;
@@ -137,6 +143,11 @@ class IntentionRules {
   [[nodiscard]] static std::optional<Decision> deny_reading(const Rule& rule, HttpFacts request, std::string_view path, IntentionAction fallback);
   [[nodiscard]] Decision decide_remote(std::string_view source, std::string_view destination,
                                        const HttpFacts* request) const;
+  // For each step of the precedence, the sources that name the person there.
+  [[nodiscard]] std::vector<std::vector<std::string_view>> sources_for_person(std::string_view source) const;
+  // The rules of `table` at the first step that has any.
+  [[nodiscard]] std::vector<const Rule*> match_person(const Table& table, std::string_view source, std::string_view destination) const;
+  [[nodiscard]] Decision decide_person(std::string_view source, std::string_view destination, const HttpFacts* request) const;
   void add_rules(const std::vector<const Intention*>& intentions);
   void add_group_rules(const Catalog& sites, std::vector<const Intention*> intentions);
   void set_grants(const std::vector<const Grant*>& grants);
@@ -148,6 +159,7 @@ class IntentionRules {
   Table group_rules_;  // one for each member of the intention's sameness group
   PersistentMap<std::string, bool> group_destinations_;  // folded; of the intentions that name a group
   Table grants_;
+  RowTable<Principal> principals_;
   std::shared_ptr<const Exports> exports_;  // may be null
   IntentionAction default_action_ = IntentionAction::Deny;
   WallTime until_ = WallTime::max();

@@ -1,5 +1,6 @@
 #include "model/policy/intention.h"
 
+#include "model/policy/principal.h"
 #include "model/policy/rule_source.h"
 
 namespace mesh::model {
@@ -13,7 +14,7 @@ MESH_MESSAGE_TABLE(Intention, MESH_INTENTION_FIELDS)
 
 std::uint32_t intention_precedence(std::string_view source, std::string_view destination) {
   const std::string_view name = RuleSource::parse(source).name;
-  const bool exact = name != kAnyService && name != kAnyNode;
+  const bool exact = name != kAnyService && name != kAnyNode && name != kAnyPerson;
   if (destination != kAnyService) return exact ? 9 : 8;
   return exact ? 6 : 5;
 }
@@ -26,7 +27,7 @@ std::uint32_t specificity(const Intention& intention) {
   const bool restricts = intention.action == IntentionAction::Deny || !intention.permissions.empty() || intention.jwt;
   const bool first = !source.peer.empty() || (source.is_qualified() && restricts);
   return 2 * intention_precedence(intention.source, intention.destination) +
-         (source.sameness_group.empty() ? 1U : 0U) + (first ? kAboveLocal : 0U);
+         (source.sameness_group.empty() && !is_group_source(intention.source) ? 1U : 0U) + (first ? kAboveLocal : 0U);
 }
 
 bool denies_everything(const Intention& intention) {

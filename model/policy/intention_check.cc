@@ -100,7 +100,8 @@ Status check_can_match(std::string_view source, std::string_view destination) {
   if (!parsed.peer.empty() && is_node_source(parsed.name) && name != kAnyService && !Uuid::parse(name).ok())
     return error(Code::Invalid, "a peer's node is identified by its ID, not by \"{}\"; use the ID or peer/{}/node/*",
                  name.substr(0, kServiceNameMax), parsed.peer);
-  if (name != kAnyService) MESH_TRY_STATUS(check_rule_name("source", source, name));
+  if (is_principal_source(source) && source != kAnyPerson) MESH_TRY_STATUS(check_principal_name(source));
+  if (!is_principal_source(source) && name != kAnyService) MESH_TRY_STATUS(check_rule_name("source", source, name));
   return destination == kAnyService ? Status() : check_rule_name("destination", destination, destination);
 }
 

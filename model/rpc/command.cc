@@ -101,12 +101,22 @@ bool has_bound_join_token(const Command& command) {
   });
 }
 
+bool concerns_people(const Command& command) {
+  if (const auto* body = command.acl_put()) return body->person.has_value();
+  if (const auto* body = command.intention_upsert()) return is_principal_source(body->intention.source);
+  if (const auto* body = command.grant_put()) return is_principal_source(body->grant.source);
+  if (!command.restore()) return false;
+  const auto changes = decode<ChangeSet>(command.restore()->rows);
+  return changes.ok() && std::ranges::count(changes->rows, kTablePrincipals, &RowChange::table_id) != 0;
+}
+
 // The level that the values in the body need, regardless of its kind.
 std::uint32_t content_level(const Command& command) {
   if (const auto* body = command.kv()) {
     if (body->op == KvOp::DeleteTree) return body->index == 0 ? 1 : 2;
     return body->op == KvOp::Lock || body->op == KvOp::Unlock ? 2 : 1;
   }
+  if (concerns_people(command)) return kPeopleLevel;
   if ((command.config_put() && command.config_put()->force) || (command.config_delete() && command.config_delete()->force)) return kBrokenEntriesLevel;
   if (command.query_put() && command.query_put()->cas) return kAtomicWritesLevel;
   if (has_sealed_secret(command)) return kTokenSecretsLevel;

@@ -28,6 +28,7 @@
 #include "model/routing/config_entry.h"
 #include "model/policy/grant.h"
 #include "model/policy/intention.h"
+#include "model/policy/principal.h"
 #include "model/problems/silence.h"
 #include "model/kv/kv.h"
 #include "model/cluster/member.h"
@@ -301,6 +302,26 @@ struct MemberServicesCommand {
   MESH_MESSAGE(MemberServicesCommand, MESH_MEMBER_SERVICES_FIELDS)
 };
 
+// Binds a name to an issuer and a subject. Conflict: the name, or a person's subject, is bound otherwise.
+#define MESH_PRINCIPAL_PUT_FIELDS(F) F(1, Principal, principal, "Principal", "its name, issuer and subject")
+struct PrincipalPutCommand {
+  MESH_MESSAGE(PrincipalPutCommand, MESH_PRINCIPAL_PUT_FIELDS)
+};
+
+// Frees the name. NotFound; Conflict: an intention or a grant in force names it.
+#define MESH_PRINCIPAL_DELETE_FIELDS(F) F(1, std::string, name, "Name", "")
+struct PrincipalDeleteCommand {
+  MESH_MESSAGE(PrincipalDeleteCommand, MESH_PRINCIPAL_DELETE_FIELDS)
+};
+
+// Lets a host forward people's connections, or ends that. NotFound; Unsupported: it runs an older release.
+#define MESH_FORWARDER_PUT_FIELDS(F)                          \
+  F(1, std::string, node, "Node", "id or name of the member") \
+  F(2, bool, enabled, "Enabled", "")
+struct ForwarderPutCommand {
+  MESH_MESSAGE(ForwarderPutCommand, MESH_FORWARDER_PUT_FIELDS)
+};
+
 // A server tells where its RPC port is. NotFound without that server on that node.
 #define MESH_SERVER_UPDATE_FIELDS(F)                                                                         \
   F(1, std::uint64_t, server_id, "ServerID", "")                                                             \
@@ -442,7 +463,8 @@ struct ConfigDeleteCommand {
   F(3, Duration, life, "Life", "of a new token, instead of its expiry") \
   F(4, bool, bootstrap, "Bootstrap", "needs no rights; Denied unless it is the first token ever") \
   F(35, std::optional<std::uint64_t>, cas, "CAS", "required ModifyIndex; 0: must not exist", kOmitEmpty) \
-  MESH_COMMAND_SECRET_FIELDS(F)
+  MESH_COMMAND_SECRET_FIELDS(F)                                         \
+  F(39, std::optional<Principal>, person, "Person", "whose login a new token is; a login's name is only a proposal", kOmitEmpty)
 struct AclPutCommand {
   MESH_MESSAGE(AclPutCommand, MESH_ACL_PUT_FIELDS)
 };
@@ -594,7 +616,10 @@ struct CaConfigPutCommand {
   B(X, 120, SilencePut, "silence-put", 120, silence_put, MESH_SILENCE_PUT_FIELDS, kSilenceLevel)             \
   B(X, 121, SilenceDelete, "silence-delete", 121, silence_delete, MESH_SILENCE_DELETE_FIELDS, kSilenceLevel) \
   B(X, 130, MemberServices, "member-services", 130, member_services, MESH_MEMBER_SERVICES_FIELDS, kAllowedServicesLevel) \
-  B(X, 140, IntentionBatch, "intention-batch", 140, intention_batch, MESH_INTENTION_BATCH_FIELDS, kAtomicWritesLevel)
+  B(X, 140, IntentionBatch, "intention-batch", 140, intention_batch, MESH_INTENTION_BATCH_FIELDS, kAtomicWritesLevel) \
+  B(X, 150, PrincipalPut, "principal-put", 150, principal_put, MESH_PRINCIPAL_PUT_FIELDS, kPeopleLevel)      \
+  B(X, 151, PrincipalDelete, "principal-delete", 151, principal_delete, MESH_PRINCIPAL_DELETE_FIELDS, kPeopleLevel) \
+  B(X, 152, ForwarderPut, "forwarder-put", 152, forwarder_put, MESH_FORWARDER_PUT_FIELDS, kPeopleLevel)
 
 #define MESH_BODY_KIND(E, value, Kind, text, ...) E(value, Kind, text)
 #define MESH_COMMAND_KIND_VALUES(E) E(0, None, "none") MESH_COMMAND_BODIES(MESH_BODY_KIND, E)

@@ -1,10 +1,37 @@
 #include "server/auth/login_command.h"
 
+#include <algorithm>
+#include <set>
+
 #include "base/telemetry/log.h"
+#include "model/acl/oidc_login.h"
+#include "model/names.h"
 #include "server/auth/token_secret_service.h"
 #include "server/rpc/validate.h"
+#include "server/state/levels.h"
 
 namespace mesh::server {
+namespace {
+
+// Only single sign-on counts, because an auth method of type jwt need not check the issuer.
+std::optional<model::Principal> person_of_login(const model::AclObject& method, const model::AclObject& token,
+                                                const JsonValue& claims) {
+  if (!model::is_oidc_method(method) ||
+      std::ranges::count(token.templated, model::kPersonTemplate, &model::AclTemplatedPolicy::name) == 0)
+    return std::nullopt;
+  const model::JwtLogin& config = method.method->config;
+  std::set<std::string> groups;
+  for (std::string& group : model::mapped_list(config, claims, "groups"))
+    if (!group.empty() &&
+        model::text_fault(group, model::kPrincipalTextBytesMax).empty())  // no rule names others
+      groups.insert(std::move(group));
+  return model::Principal{.name = model::person_name_for(token.user),
+                          .issuer = config.discovery_url,
+                          .subject = std::string(claims.view_at("sub")),
+                          .groups = {groups.begin(), groups.end()}};
+}
+
+}  // namespace
 
 std::string login_node(const ServiceParts& parts, const net::RpcPeer& peer) {
   const model::Member* member = parts.state().member(peer.id.empty() ? parts.node_id : peer.id);
@@ -20,6 +47,8 @@ Result<model::Command> login_command(const ServiceParts& parts, const model::Acl
   MESH_TRY(token, model::bound_token(catalog, *method, claims, std::move(put.object)));
   MESH_TRY(rules, model::rules_of(token, catalog.cluster()->datacenter));
   token.rules = std::move(rules);
+  if (cluster_supports(parts.state(), model::kPeopleLevel))
+    put.person = person_of_login(*method, token, claims);
   put.object = std::move(token);
   if (method->method->token_life != Duration{}) put.life = method->method->token_life;
   model::Command command = model::make_command(std::move(put));

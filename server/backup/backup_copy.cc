@@ -25,6 +25,7 @@ bool belongs_in_copy(const model::RowChange& row) {
     case model::kTableNames.value():
     case model::kTableIntentions.value():
     case model::kTableConfig.value():
+    case model::kTablePrincipals.value():
     case model::kTableKv.value():
       return true;
     case model::kTableAcl.value(): {
@@ -70,6 +71,11 @@ Result<State> copy_data(const State& original) {
         MESH_TRY(name, decode<model::Name>(*row.value));
         name.chunks.clear();  // the copy has no instances
         row.value = encode(name);
+      }
+      if (row.table_id == model::kTablePrincipals) {
+        MESH_TRY(principal, decode<model::Principal>(*row.value));
+        principal.tokens.clear();
+        row.value = encode(principal);
       }
       if (model::is_config_table(row.table_id)) forget_entry_secrets(*row.value);
       MESH_TRY_STATUS(copy.change(row, 0));

@@ -38,6 +38,14 @@ template <class Change>
 // From command level 2 on they are tokens of the catalog like others, with the policy global-management.
 void move_management_tokens(Transaction& tx);
 
+// By name or ID. NotFound also if it was removed.
+[[nodiscard]] Result<model::Member> current_member(const State& state, const std::string& node);
+
+// Invalid if the source of a rule is a person or group that is not bound to a subject, and cannot be bound now.
+[[nodiscard]] Status bind_rule_source(Transaction& tx, const std::string& source);
+// Makes the token a login of the person with this issuer and subject, who gets a name at the first one.
+[[nodiscard]] Status add_person_login(Transaction& tx, model::Principal person, const std::string& accessor);
+
 // Does nothing for an empty ciphertext, or unless secrets are readable.
 void store_token_secret(Transaction& tx, const TokenSecret& secret);
 // Erases the secrets whose owners this command has deleted or changed, or all of them unless secrets are readable.

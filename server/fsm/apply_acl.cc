@@ -102,6 +102,7 @@ Result<Applied> apply(Transaction& tx, const model::AclPutCommand& body) {
   const std::size_t bytes_before = tx.catalog().acl_bytes();
   tx.upsert(model::kTableAcl, model::acl_key(object.kind, object.id), object, existing.get());
   store_token_secret(tx, {model::token_secret_owner(object.id), object.secret_hash, body.sealed_secret});
+  if (body.person) MESH_TRY_STATUS(add_person_login(tx, *body.person, object.id));
   const std::size_t share = acl_share(tx.state(), object);
   const bool full = 100 * tx.catalog().acl_rows().size() > share * model::kAclObjectsMax || 100 * tx.catalog().acl_bytes() > share * model::kAclBytesMax;
   if (!full || tx.catalog().acl_bytes() <= bytes_before) return Applied{true, object.id};

@@ -28,6 +28,7 @@ Status make_room(Transaction& tx) {
 
 Result<Applied> apply(Transaction& tx, const model::GrantPutCommand& body) {
   if (body.grant.all_nodes) MESH_TRY_STATUS(check_agents_enforce(tx.state(), model::kNodeWildcardLevel, "rules for node/*"));
+  MESH_TRY_STATUS(bind_rule_source(tx, body.grant.source));
   MESH_TRY_STATUS(make_room(tx));
   model::Grant grant = body.grant;
   grant.id = tx.next_uuid().to_string();

@@ -31,6 +31,7 @@ Result<Applied> apply(Transaction& tx, const model::IntentionUpsertCommand& body
   settle_protection(next, existing, tx.time());
   const std::string id = next.id;
   if (existing != nullptr && next == *existing) return Applied{true, id};
+  MESH_TRY_STATUS(bind_rule_source(tx, next.source));
   if (wildcard) MESH_TRY_STATUS(check_agents_enforce(tx.state(), model::kNodeWildcardLevel, "rules for node/*"));
   if (next.protection) MESH_TRY_STATUS(check_agents_enforce(tx.state(), model::kProtectionLevel, "the protection of a service"));
   next.updated_by = body.intention.updated_by;

@@ -11,13 +11,6 @@
 namespace mesh::server {
 namespace {
 
-Result<model::Member> current_member(const State& state, const std::string& node) {
-  const model::NodeId* named = state.member_named(node);
-  const model::Member* member = state.member(named != nullptr ? named->text() : model::fold_name(node));
-  if (member == nullptr || member->revoked_at) return error(Code::NotFound, "the mesh has no node {}", node);
-  return *member;
-}
-
 // Other rows were written to the catalog with an ACL token, which the patterns do not restrict.
 Status erase_excluded_instances(Transaction& tx, const model::Member& member, bool force) {
   const model::Catalog before = tx.catalog();
@@ -60,6 +53,13 @@ Status revoke_excluded_leaves(Transaction& tx, const model::Member& member) {
 }
 
 }  // namespace
+
+Result<model::Member> current_member(const State& state, const std::string& node) {
+  const model::NodeId* named = state.member_named(node);
+  const model::Member* member = state.member(named != nullptr ? named->text() : model::fold_name(node));
+  if (member == nullptr || member->revoked_at) return error(Code::NotFound, "the mesh has no node {}", node);
+  return *member;
+}
 
 Result<Applied> apply(Transaction& tx, const model::MemberServicesCommand& body) {
   MESH_TRY(before, current_member(tx.state(), body.node));

@@ -139,6 +139,7 @@ void revoke(Transaction& tx, model::Member member) {
   put_removal(tx, member);
   put_member(tx, std::move(member));
   erase_node(tx, node_id);
+  if (tx.catalog().forwarders().find(node_id.text()) != nullptr) tx.erase(model::kTableForwarders, node_id.text());
 }
 
 }  // namespace

@@ -107,6 +107,12 @@ std::optional<PolicyChange> take_policy_change(const State& state, const Caller&
     model::SilencePutCommand& body = *command.silence_put();
     change = {"silence", {}, body.silence.service, who(command.by), body.silence.why, body.life};
     body.silence.by = change.by;
+  } else if (command.principal_put()) {
+    change = {"add", command.principal_put()->principal.name, {}, who(command.by), {}};
+  } else if (command.principal_delete()) {
+    change = {"remove", command.principal_delete()->name, {}, who(command.by), {}};
+  } else if (command.forwarder_put()) {
+    change = {command.forwarder_put()->enabled ? "enable forwarding" : "disable forwarding", command.forwarder_put()->node, {}, who(command.by), {}};
   } else if (command.acl_mode()) {
     change = {fmt::format("mode {}", enum_text(command.acl_mode()->mode)), {}, {}, who(command.by), {}};
   } else if (command.acl_secrets()) {

@@ -127,7 +127,7 @@ Status validate_body(const model::KvCommand& body) {
 Status check_author(const std::string& by) { return check_text("the caller's name", by, kDescriptionBytesMax); }
 
 Status check_pair(const std::string& source, const std::string& destination) {
-  if (model::RuleSource::parse(source).is_qualified()) return model::check_can_match(source, destination);
+  if (model::RuleSource::parse(source).is_qualified() || model::is_principal_source(source)) return model::check_can_match(source, destination);
   if (source != model::kAnyService && !source.starts_with("node/")) MESH_TRY_STATUS(check_name("the source", source));
   return destination == model::kAnyService ? Status() : check_name("the destination", destination);
 }
@@ -300,6 +300,10 @@ Status validate_body(const model::MemberRevokeCommand& body) {
   return {};
 }
 
+Status validate_body(const model::PrincipalPutCommand& body) { return model::check_principal(body.principal); }
+Status validate_body(const model::PrincipalDeleteCommand& body) { return model::check_principal_name(body.name); }
+Status validate_body(const model::ForwarderPutCommand& body) { return check_name("the node", body.node); }
+
 Status validate_body(const model::MemberServicesCommand& body) {
   MESH_TRY_STATUS(check_name("the node", body.node));
   if (body.services.empty() || body.services.size() > model::kJoinTokenServicesMax)
@@ -350,6 +354,9 @@ Status validate_body(const model::AclPutCommand& body) {
   if (body.life < Duration{} || body.life > model::kJoinTokenLifeMax) return error(Code::Invalid, "ExpirationTTL: must be at most {}", format_duration(model::kJoinTokenLifeMax));
   if (body.bootstrap && (body.replace || body.object.kind != model::AclKind::Token)) return error(Code::Invalid, "an ACL bootstrap must create a token");
   MESH_TRY_STATUS(model::rules_of(body.object, {}));
+  if (body.person && (body.replace || body.object.kind != model::AclKind::Token || !model::is_person_source(body.person->name)))
+    return error(Code::Invalid, "only a new token can belong to a person, whose name begins with person/");
+  if (body.person) MESH_TRY_STATUS(model::check_principal(*body.person));
   if (body.object.method) MESH_TRY_STATUS(check_key_source(body.object.method->config));
   return body.object.secret_hash.empty() ? Status() : check_hash("the secret hash", body.object.secret_hash);
 }
@@ -439,6 +446,7 @@ Status check_migration_item(const model::MigrationItem& item) {
   }
   if (item.intention) {
     MESH_TRY_STATUS(check_id("the ID", item.intention->id));
+    if (model::is_principal_source(item.intention->source)) return error(Code::Invalid, "an intention from Consul cannot name a person or group");
     if (item.intention->protection) return error(Code::Invalid, "an intention from Consul cannot have a Protection");
     MESH_TRY_STATUS(validate_body(model::IntentionUpsertCommand{.intention = *item.intention}));
   }

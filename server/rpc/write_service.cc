@@ -159,6 +159,10 @@ Status WriteService::prepare(model::ApplyRequest& message) const {
   if (command.config_put())
     MESH_TRY_STATUS(seal_secrets(parts_.ca, state.catalog(), command.config_put()->entry));
   if (!command.kv()) MESH_TRY_STATUS(seal_token_secrets(parts_.ca, state.catalog(), command));
+  if (command.acl_put() && command.acl_put()->person) {  // only a login can speak for a provider
+    const std::string name = model::fold_name(command.acl_put()->person->name);
+    command.acl_put()->person = {.name = name, .subject = name.substr(model::kPersonPrefix.size())};
+  }
   if (command.acl_put()) MESH_TRY_STATUS(prepare_acl(state, parts_.ca, command.acl_put()->object));
   if (!command.migrate()) return {};
   for (model::MigrationItem& item : command.migrate()->items) {

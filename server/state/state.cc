@@ -264,6 +264,7 @@ std::vector<model::RowChange> State::next_rows(model::RowCursor& cursor, std::si
   model::next_rows(kv_tombstones_, model::kTableKvTombstones, cursor, bytes_max, out);
   model::next_rows(silences_, model::kTableSilences, cursor, bytes_max, out);
   model::next_rows(address_holds_, model::kTableAddressHolds, cursor, bytes_max, out);
+  catalog_.append_rows(cursor, bytes_max, out);
   cursor.done = cursor.table > model::kTableLast;
   return out;
 }

@@ -12,6 +12,7 @@
 #include "base/telemetry/log.h"
 #include "federation/peer_trust.h"
 #include "federation/tunnel_dial.h"
+#include "model/identity/person_certificate.h"
 #include "net/ip_network.h"
 #include "net/tls/tls_stream.h"
 
@@ -71,7 +72,8 @@ void InboundConnection::start() {
   options.grace = snapshot->identities->grace;
   options.alpn = {std::string(kMeshTcpPooledAlpn), std::string(kMeshTcpAlpn), std::string(kMeshHttpAlpn), std::string(kMeshUpgradeAlpn)};
   options.verify = [snapshot](const net::CertificateInfo& certificate) {
-    return check_caller(certificate.uris, {snapshot->trust_domain, snapshot->datacenter});
+    const model::ClusterName cluster{snapshot->trust_domain, snapshot->datacenter};
+    return model::person_in(certificate.uris, cluster).empty() ? check_caller(certificate.uris, cluster) : Status();
   };
   options.on_hello = [this, snapshot](std::string_view server_name) {
     await_certificate(*snapshot, server_name);
@@ -127,7 +129,20 @@ void InboundConnection::secured(Result<std::unique_ptr<net::TlsStream>> result) 
   }
   stream_ = std::move(*result);
   stream_->set_observer(this);
-  read_peer();
+  const ProxySnapshot& snapshot = *worker_.snapshot();
+  const model::ClusterName cluster{snapshot.trust_domain, snapshot.datacenter};
+  const net::CertificateInfo* peer = stream_->peer();
+  const std::string person = peer == nullptr ? std::string() : model::person_in(peer->uris, cluster);
+  if (person.empty()) return read_peer();
+  // The forwarding host may have heard of the login, or of its own new role, before this one.
+  auto is_known = [person, node = model::node_in(peer->dns_names, cluster)](const ProxySnapshot& latest) {
+    return latest.people->name_of(person) != nullptr && latest.people->is_forwarder(node);
+  };
+  if (is_known(snapshot)) return read_peer();
+  certificate_wait_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), std::string(), std::move(is_known), kCallerLookupWaitMax, [this](const auto&) {
+    certificate_wait_.reset();
+    read_peer();
+  });
 }
 
 // Policy of now, not of the time of the accept: roots and names may have changed during the handshake.

@@ -61,7 +61,7 @@ class InboundConnection final : public Connection, net::StreamObserver {
   std::unique_ptr<PooledConnection> pooled_;  // until start()
   std::shared_ptr<const net::TrustBundle> trust_;  // of the time of the accept
   std::unique_ptr<net::TlsHandshake> handshake_;
-  std::unique_ptr<ServiceWait> certificate_wait_;  // pauses the handshake
+  std::unique_ptr<ServiceWait> certificate_wait_;  // pauses the handshake, or follows that of a person
   std::unique_ptr<ServiceWait> caller_wait_;       // for the catalog to confirm the client's address
   std::unique_ptr<net::TlsStream> stream_;
   std::unique_ptr<net::Timer> timer_;

@@ -32,6 +32,7 @@
 #include "base/os/reserved_paths.h"
 #include "base/persistent_map.h"
 #include "model/policy/authorize.h"
+#include "model/policy/signed_in.h"
 #include "model/routing/config_entry.h"
 #include "model/routing/inbound_limits.h"
 #include "model/ids.h"
@@ -373,6 +374,7 @@ struct ProxySnapshot : SourcedParts {
   // The paths of the Unix sockets that files name. No bind from the API opens there.
   std::shared_ptr<const std::vector<std::string>> application_sockets = std::make_shared<const std::vector<std::string>>();
   std::shared_ptr<const model::IntentionRules> rules;
+  std::shared_ptr<const model::SignedIn> people = std::make_shared<const model::SignedIn>();
   std::shared_ptr<const NodeNames> node_names;
   std::shared_ptr<const CallerDirectory> callers;  // null unless an instance has client_ip
   std::shared_ptr<const RemovedNodes> removed;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "federation/peer_trust.h"
+#include "model/identity/person_certificate.h"
 #include "net/tls/identity.h"
 
 namespace mesh::proxy {
@@ -36,7 +37,8 @@ Result<std::string> service_of(std::string_view server_name, const model::Cluste
 }
 
 Peer peer_of(const net::CertificateInfo& certificate, Bytes root_key_hash, const model::ClusterName& cluster) {
-  Peer peer{std::move(root_key_hash), model::node_in(certificate.dns_names, cluster), certificate.serial, {}};
+  Peer peer{std::move(root_key_hash), model::node_in(certificate.dns_names, cluster), certificate.serial, {},
+            model::person_in(certificate.uris, cluster)};
   const auto id = model::identity_in(certificate.uris, cluster);
   if (id.ok() && id->kind != SpiffeId::Kind::Service) peer.node_id = id->name;
   return peer;
@@ -87,6 +89,10 @@ bool is_revoked(const Peer& peer, const RevokedCertificates* revoked) {
 }
 
 std::optional<EndReport> check_peer(const ProxySnapshot& snapshot, const Peer& peer, std::span<const Bytes> removed_roots) {
+  if (!peer.person_id.empty() && !snapshot.people->is_forwarder(peer.node_id))
+    return EndReport{model::ReasonCode::NoLongerAllowed, "the caller's host may not forward connections", {}};
+  if (!peer.person_id.empty() && snapshot.people->name_of(peer.person_id) == nullptr)
+    return EndReport{model::ReasonCode::NoLongerAllowed, "the person is not signed in", {}};
   const auto why = peer.peering_id.empty() ? why_untrusted(peer, {removed_roots, *snapshot.removed, snapshot.revoked.get()}) : why_site_untrusted(peer, *snapshot.sites);
   if (why.empty()) return std::nullopt;
   return EndReport{model::ReasonCode::PeerNoLongerTrusted, std::string(why), {}};

@@ -53,7 +53,8 @@ struct RemoteCall {
   F(1, std::string, root_key_hash, "RootKeyHash", "of the root that it was found good by", kBytes) \
   F(2, std::string, node_id, "NodeID", "empty: it names none")                                 \
   F(3, std::string, serial, "Serial", "empty: not known, as after a handover from release 0.1") \
-  F(4, std::string, peering_id, "PeeringID", "empty: it belongs to this cluster", kOmitEmpty)
+  F(4, std::string, peering_id, "PeeringID", "empty: it belongs to this cluster", kOmitEmpty) \
+  F(5, std::string, person_id, "PersonID", "set if the certificate is a person's", kOmitEmpty)
 struct Peer {
   MESH_MESSAGE(Peer, MESH_PEER_FIELDS)
 };

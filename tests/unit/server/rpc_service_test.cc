@@ -6,6 +6,7 @@
 #include "model/acme/status.h"
 #include "model/catalog/health_summary.h"
 #include "model/identity/jwt_svid.h"
+#include "model/identity/person_certificate.h"
 #include "model/policy/rollout.h"
 #include "model/problems/probe_permits.h"
 #include "model/problems/problem_list.h"
@@ -154,7 +155,7 @@ TEST_CASE("built-in methods deny hosts that are not members") {
           kRelayPath,         kProblemsPath,      kHostReportPath,    kRelayDeliverPath,
           kGatewayKeyPath,    kCanaryControlPath, kTrafficPullPath,   kJwtSignPath,
           kJwtKeysPath,       kAcmeRenewPath,     kProbePermitPath,   kFlowPullPath,
-          kRolloutRequestPath}) {
+          kRolloutRequestPath, kPersonSignPath}) {
       CAPTURE(std::string(path));
       const Bytes body = path == kApplyPath ? ClusterRig::put_request("k", "v") : Bytes();
       EXPECT(failed_with(f.rig.call<Answer>(path, body), Code::Denied));

@@ -72,6 +72,9 @@ constexpr KnownKind kKnownKinds[] = {
     {121, "silence-delete", 121, "SilenceDelete", 5},
     {130, "member-services", 130, "MemberServices", 6},
     {140, "intention-batch", 140, "IntentionBatch", 6},
+    {150, "principal-put", 150, "PrincipalPut", 6},
+    {151, "principal-delete", 151, "PrincipalDelete", 6},
+    {152, "forwarder-put", 152, "ForwarderPut", 6},
 };
 
 // Part of the released layout, which can hold any combination of bodies.
