@@ -73,7 +73,7 @@ else
 endif
 
 unit_model = executable('unit_model',
-  'model/policy/authorize_test.cc',
+  'model/policy/authorize_test.cc', 'model/policy/authorize_person_test.cc',
   'model/peering/peer_policy_test.cc',
   'model/peering/qualified_name_test.cc',
   'model/config/config_test.cc',
@@ -163,7 +163,7 @@ unit_server = executable('unit_server',
   'server/membership/expired_servers_test.cc',
   'server/clock/clock_survey_test.cc', 'server/fsm/time_reset_test.cc',
   'server/fsm/peerings_test.cc',
-  'server/auth/late_refusals_test.cc', 'server/ca/leaf_plan_test.cc', 'server/state/levels_test.cc', 'server/fsm/security_rules_test.cc', 'server/fsm/member_services_test.cc', 'server/fsm/instance_addresses_test.cc', 'server/state/members_test.cc', 'server/membership/membership_plan_test.cc',
+  'server/auth/late_refusals_test.cc', 'server/ca/leaf_plan_test.cc', 'server/state/levels_test.cc', 'server/fsm/security_rules_test.cc', 'server/fsm/member_services_test.cc', 'server/fsm/people_test.cc', 'server/ca/person_service_test.cc', 'server/fsm/instance_addresses_test.cc', 'server/state/members_test.cc', 'server/membership/membership_plan_test.cc',
   'server/problems/walk_test.cc',
   'server/problems/clues_test.cc', 'server/problems/detector_test.cc', 'server/problems/pooled_connections_test.cc',
   'server/problems/denial_advice_test.cc', 'server/problems/join_token_problems_test.cc', 'server/problems/check_watch_test.cc',
