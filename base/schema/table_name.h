@@ -9,6 +9,7 @@
 // needs the definition of `Row`, so a new row does not recompile the other users of a message.
 #pragma once
 
+#include <fmt/core.h>
 #include <fmt/format.h>
 
 #include <compare>

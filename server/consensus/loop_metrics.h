@@ -4,6 +4,8 @@
 // Thread: the raft loop.
 #pragma once
 
+#include <optional>
+
 #include "base/telemetry/metrics.h"
 #include "net/loop/turn_hook.h"
 
