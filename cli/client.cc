@@ -254,8 +254,17 @@ std::unique_ptr<net::Http1Call> Client::begin(net::HttpMethod method, std::strin
   });
 }
 
+std::unique_ptr<net::Http1Call> Client::begin_upgrade(std::string_view path, std::string_view protocol, TakeConnection take, Done done) {
+  auto finish = [path = std::string(path), done = std::move(done)](Result<net::HttpResponse> answer) mutable {
+    if (answer.ok() && answer->status != 101) answer = refusal(*answer, path);
+    done(std::move(answer));
+  };
+  return start(net::HttpMethod::Get, path, {}, timeout_, nullptr, std::move(finish), protocol, std::move(take));
+}
+
 std::unique_ptr<net::Http1Call> Client::start(net::HttpMethod method, std::string_view path, Bytes body, Duration timeout,
-                                             std::function<Status(ByteView)> on_body, Done done) {
+                                             std::function<Status(ByteView)> on_body, Done done,
+                                             std::string_view upgrade, TakeConnection take) {
   net::HttpRequest request{.method = method,
                            .method_text = std::string(net::method_name(method)),
                            .target = std::string(path),
@@ -267,6 +276,8 @@ std::unique_ptr<net::Http1Call> Client::start(net::HttpMethod method, std::strin
   if (!token_.empty()) request.headers.add("X-Consul-Token", token_);
   net::HttpCallOptions options{.to = agent_, .deadline = loop_->now() + timeout, .body_bytes_max = kAnswerBytesMax, .tls = tls_, .on_body = std::move(on_body)};
   options.proxy = proxy_;
+  request.upgrade = upgrade;
+  options.on_upgraded = std::move(take);
   options.on_head = [this](const net::HttpResponse&) { has_headers_ = true; };
   if (is_fallback_ && !identified_at_) options.to = default_socket();
   if (auto* url = std::get_if<net::HttpUrl>(&options.to)) url->target = request.target;

@@ -76,6 +76,9 @@ class Client {
   // destroying the result cancels. Fails unless identify_agent() has succeeded.
   using Done = UniqueFunction<void(Result<net::HttpResponse>)>;
   [[nodiscard]] std::unique_ptr<net::Http1Call> begin(net::HttpMethod method, std::string_view path, Duration timeout, Done done);
+  // Like begin() with GET, but requests an upgrade to `protocol`. If the agent accepts, `take` gets the connection before `done` runs.
+  using TakeConnection = std::function<void(net::HttpConnection)>;
+  [[nodiscard]] std::unique_ptr<net::Http1Call> begin_upgrade(std::string_view path, std::string_view protocol, TakeConnection take, Done done);
   [[nodiscard]] net::Loop& loop() { return *loop_; }
 
   // The process that listens on the agent's unix socket, by the kernel's word. Precondition: it is asked by TCP; Unavailable:
@@ -120,7 +123,8 @@ class Client {
   [[nodiscard]] Result<net::HttpResponse> send(net::HttpMethod method, std::string_view path, Bytes body,
                                                std::function<Status(ByteView)> on_body);
   [[nodiscard]] std::unique_ptr<net::Http1Call> start(net::HttpMethod method, std::string_view path, Bytes body, Duration timeout,
-                                                     std::function<Status(ByteView)> on_body, Done done);
+                                                     std::function<Status(ByteView)> on_body, Done done,
+                                                     std::string_view upgrade = {}, TakeConnection take = {});
 
   net::HttpDestination agent_;
   net::HttpTls tls_;

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <tuple>
 
 #include "base/os/file.h"
 #include "base/text/secret_text.h"
@@ -27,13 +26,11 @@ Result<std::string> token_of(const Invocation& run) {
 
 Result<HttpsSettings> https_settings_of(const Invocation& run, const Command* command, std::string_view address) {
   HttpsSettings settings;
-  for (const auto& [name, variable, setting] : {std::tuple{"ca-file", "MESHD_CACERT", &settings.ca_file},
-                                                {"client-cert", "MESHD_CLIENT_CERT", &settings.certificate_file},
-                                                {"client-key", "MESHD_CLIENT_KEY", &settings.key_file},
-                                                {"tls-server-name", "MESHD_TLS_SERVER_NAME", &settings.server_name}}) {
+  for (const auto& [name, variable, member] : kHttpsFlags) {
+    ClientSetting* setting = &(settings.*member);
     *setting = {fmt::format("--{} ({})", name, variable), environment_setting(variable).value};
     // A command's own flag of that name has another meaning.
-    if (!run.has(name) || (command != nullptr && std::ranges::count(command->flags, std::string_view(name), &Flag::name) != 0)) continue;
+    if (!run.has(name) || (command != nullptr && std::ranges::count(command->flags, name, &Flag::name) != 0)) continue;
     MESH_TRY_STATUS(reject_empty_flag(run, name));
     if (!address.starts_with("https://")) return error(Code::Invalid, "--{} requires an --address that starts with https://", name);
     setting->value = run.flag(name);

@@ -15,6 +15,17 @@
 
 namespace mesh::cli {
 
+// The common flags that configure HTTPS.
+struct HttpsFlag {
+  std::string_view name;
+  const char* variable;
+  ClientSetting HttpsSettings::*setting;
+};
+inline constexpr HttpsFlag kHttpsFlags[] = {{"ca-file", "MESHD_CACERT", &HttpsSettings::ca_file},
+                                            {"client-cert", "MESHD_CLIENT_CERT", &HttpsSettings::certificate_file},
+                                            {"client-key", "MESHD_CLIENT_KEY", &HttpsSettings::key_file},
+                                            {"tls-server-name", "MESHD_TLS_SERVER_NAME", &HttpsSettings::server_name}};
+
 class Invocation {
  public:
   explicit Invocation(Parsed parsed) : parsed_(std::move(parsed)) {}
@@ -24,6 +35,7 @@ class Invocation {
   [[nodiscard]] std::string flag(std::string_view name, std::string_view otherwise = {}) const;
   // All values given, of a flag that may be repeated.
   [[nodiscard]] std::vector<std::string> flags(std::string_view name) const;
+  void set_flag(std::string_view name, std::string value) { parsed_.flags[std::string(name)] = {std::move(value)}; }
   // REQUIRES the command's table has it and it is not optional, or argument_count() > i.
   [[nodiscard]] const std::string& argument(std::size_t i) const;
   void set_argument(std::size_t i, std::string value) { parsed_.arguments.at(i) = std::move(value); }

@@ -70,7 +70,7 @@ Http1Call::Http1Call(Http1Client& client, HttpRequest request, HttpCallOptions o
       url_(destination_url(options_->to, request_.target)),
       first_origin_(url_.origin()),
       timer_(client.loop_, [this] { report(); }) {
-  if (options_->lenient || options_->on_connected) options_->keep_alive = false;
+  if (options_->lenient || options_->on_connected || options_->on_upgraded) options_->keep_alive = false;
   if (const Status started = start(); !started.ok()) finish(started.error());
 }
 
@@ -136,6 +136,12 @@ void Http1Call::on_connection() {
 
 void Http1Call::on_answer(HttpResponse head, bool) {
   response_ = std::move(head);
+  if (response_.status == 101 && options_->on_upgraded) {
+    auto connection = stream_->take_connection();
+    if (!connection) return finish(error(Code::Unavailable, "{} closed the upgraded connection", server()));
+    options_->on_upgraded(std::move(*connection));
+    return finish(std::move(response_));
+  }
   const auto location = response_.headers.get("Location");
   if (options_->redirects_max != 0 && location && is_redirect(response_.status))
     redirect_ = Redirect{response_.status, std::string(*location)};

@@ -62,6 +62,9 @@ struct HttpCallOptions {
   std::function<void(const HttpResponse&)> on_head{};
   // If set, the body goes here piece by piece (body_bytes_max then bounds nothing, response.body stays empty).
   std::function<Status(ByteView)> on_body{};
+  // Gets the connection if the server accepts the request's `upgrade`, and must set its observer. The call
+  // then completes with status 101. Disables keep_alive.
+  std::function<void(HttpConnection)> on_upgraded{};
 };
 
 // For an ACME CA or an identity provider. The call uses the configured forward proxy, and a dedicated connection:

@@ -161,7 +161,7 @@ struct TlsStream::Parts final : StreamObserver {
   bool pump_scheduled = false;
   bool reading = false;
   bool started = false;     // the handshake's rest has been read
-  const bool bare_end;      // an end without it counts
+  bool bare_end;            // an end without it counts
   bool end_came = false;    // close_notify or the end marker
   bool end_told = false;
   bool reader_failed = false;
@@ -385,6 +385,7 @@ const std::string& TlsStream::alpn() const { return parts_->handshake().alpn; }
 const std::string& TlsStream::server_name() const { return parts_->handshake().server_name; }
 void TlsStream::forget_handshake() { parts_->negotiated.reset(); }
 TlsVersion TlsStream::version() const { return parts_->writer.version(); }
+void TlsStream::require_close_notify() { parts_->bare_end = false; }
 
 void TlsStream::begin_stream() {
   parts_->reads_marker = true;

@@ -49,6 +49,8 @@ class TlsStream final : public ByteStream {
   // Frees these four, a kilobyte; they may not be asked for afterwards.
   void forget_handshake();
   [[nodiscard]] TlsVersion version() const;
+  // For an outside peer that always sends close_notify: from now on, a FIN without it is a failure.
+  void require_close_notify();
 
   // For protocols that carry several streams in sequence. Until end_stream(), an empty data record (the end marker)
   // takes the place of close_notify and FIN in both directions. close_notify from the peer still ends its direction.
