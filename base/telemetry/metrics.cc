@@ -196,6 +196,7 @@ LabelValues Family::key_of(std::initializer_list<std::string_view> values) const
   CHECK(values.size() == options_.labels.size(), "{}: {} label values given", options_.name, values.size());
   LabelValues key;
   for (std::string_view value : values) key.push_back(clean_label_value(value));
+  if (options_.relabel) options_.relabel(key);
   return key;
 }
 

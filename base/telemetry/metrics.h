@@ -49,6 +49,8 @@ struct MetricOptions {
   bool expires = false;  // see MetricRegistry::expire()
   // Series whose label values an outside party chooses. Together they get at most half of series_max.
   std::function<bool(const std::vector<std::string>& values)> is_untrusted = {};
+  // Rewrites the label values of a series. Those that become equal share one series.
+  std::function<void(std::vector<std::string>& values)> relabel = {};
 };
 
 // Upper bounds (inclusive, ascending) of a histogram in raw integers, and how many raw units make an exported one.

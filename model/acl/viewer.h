@@ -13,7 +13,13 @@ struct Viewer {
   [[nodiscard]] Rights rights(const Catalog& catalog, WallTime now) const;
 };
 
-// The permission to see a traffic endpoint, which is a service or node/NAME. Borrows the name.
+// The permission to see a traffic endpoint, which is a service, node/NAME or person/NAME. Borrows the name.
+// For a person, reading any service suffices: shown_source() protects the name.
 [[nodiscard]] Need to_read_endpoint(std::string_view name);
+
+// The source of a call as this reader sees it. A person is person/*, unless the reader has acl:read, or may
+// write the destination or its intentions. Borrows the source.
+[[nodiscard]] std::string_view shown_source(const Rights& rights, std::string_view source,
+                                            std::string_view destination);
 
 }  // namespace mesh::model

@@ -77,6 +77,8 @@ std::string node_source(std::string_view node_name) { return std::string(kNodeSo
 
 bool is_node_source(std::string_view source) { return source.starts_with(kNodeSourcePrefix); }
 
+bool is_service_source(std::string_view source) { return !is_principal_source(source) && !is_node_source(RuleSource::parse(source).name); }
+
 std::string wildcard_for(std::string_view source) {
   if (is_principal_source(source)) return std::string(kAnyPerson);
   const std::string_view name = RuleSource::parse(source).name;

@@ -54,6 +54,8 @@ class Catalog;
 inline constexpr std::string_view kNodeSourcePrefix = "node/";
 [[nodiscard]] std::string node_source(std::string_view node_name);
 [[nodiscard]] bool is_node_source(std::string_view source);
+// False for a node, a person or a group, in this cluster or in a peer.
+[[nodiscard]] bool is_service_source(std::string_view source);
 // The wildcard that matches this source: "*", "node/*", "person/*", "peer/west/*" or "peer/west/node/*".
 [[nodiscard]] std::string wildcard_for(std::string_view source);
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/ascii.h"
+#include "model/catalog/catalog.h"
 #include "model/names.h"
 
 namespace mesh::model {
@@ -64,6 +65,16 @@ Status check_principal(const Principal& principal) {
 
 bool is_member_of(const Principal& person, const Principal& group) {
   return person.issuer == group.issuer && std::ranges::binary_search(person.groups, group.subject);
+}
+
+std::vector<std::string> group_sources_of(const Catalog& catalog, std::string_view source) {
+  std::vector<std::string> groups;
+  const Principal* person = is_person_source(source) ? catalog.principals().find(fold_name(source)) : nullptr;
+  if (person == nullptr) return groups;
+  catalog.principals().each(kGroupPrefix, [&](const Bytes&, const Principal& group) {
+    if (is_member_of(*person, group)) groups.push_back(group.name);
+  });
+  return groups;
 }
 
 }  // namespace mesh::model

@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/result.h"
 #include "base/schema/message.h"
@@ -17,6 +18,8 @@
 #include "model/row.h"
 
 namespace mesh::model {
+
+class Catalog;
 
 inline constexpr std::string_view kPersonPrefix = "person/";
 inline constexpr std::string_view kGroupPrefix = "group/";
@@ -70,5 +73,7 @@ struct Forwarder {
 // The same for a whole row in a command.
 [[nodiscard]] Status check_principal(const Principal& principal);
 [[nodiscard]] bool is_member_of(const Principal& person, const Principal& group);
+// The groups of this person that have a row, as group/NAME. Empty for any other source.
+[[nodiscard]] std::vector<std::string> group_sources_of(const Catalog& catalog, std::string_view source);
 
 }  // namespace mesh::model

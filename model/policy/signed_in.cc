@@ -32,6 +32,10 @@ SignedIn::SignedIn(const Catalog& catalog, WallTime now) {
   });
 }
 
+bool SignedIn::has_person(std::string_view name) const {
+  return std::ranges::any_of(names_, [name](const auto& person) { return person.second == name; });
+}
+
 const std::string* SignedIn::name_of(std::string_view id) const {
   const auto found = names_.find(id);
   return found == names_.end() ? nullptr : &found->second;

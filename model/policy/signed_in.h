@@ -25,6 +25,8 @@ class SignedIn {
 
   // The name of the person with this Principal::id. Null unless one of their tokens is live.
   [[nodiscard]] const std::string* name_of(std::string_view id) const;
+  // Linear in the people.
+  [[nodiscard]] bool has_person(std::string_view name) const;
   [[nodiscard]] bool has_token(std::string_view accessor) const { return tokens_.contains(accessor); }
   [[nodiscard]] bool is_forwarder(std::string_view node_id) const { return forwarders_.contains(node_id); }
   // When the next of these tokens expires.

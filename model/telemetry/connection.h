@@ -26,7 +26,8 @@ MESH_ENUM(ConnectionSide, std::uint8_t, MESH_CONNECTION_SIDE_VALUES)
   F(9, Duration, age, "Age", "since it was accepted")                                                          \
   F(10, std::string, rule, "Rule", "id of the intention or grant that allows it; default; empty: the other host decides") \
   F(11, bool, audited, "Audited", "that rule is an audit: the connection would be denied", kOmitEmpty)        \
-  F(12, std::uint64_t, requests, "Requests", "HTTP: so far; each goes to an instance of its own", kOmitEmpty)
+  F(12, std::uint64_t, requests, "Requests", "HTTP: so far; each goes to an instance of its own", kOmitEmpty) \
+  F(13, Duration, waiting, "Waiting", "how long its oldest request or TCP turn has had no response", kOmitEmpty)
 struct LiveConnection {
   MESH_MESSAGE(LiveConnection, MESH_LIVE_CONNECTION_FIELDS)
 };

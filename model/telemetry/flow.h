@@ -29,7 +29,7 @@ inline constexpr Duration kFlowKept = hours(30 * 24);     // since it was seen l
 MESH_ENUM(CurrentVerdict, std::uint8_t, MESH_CURRENT_VERDICT_VALUES)
 
 #define MESH_FLOW_FIELDS(F)                                                                                  \
-  F(1, std::string, source, "Source", "who calls: a service, or node/NAME")                                  \
+  F(1, std::string, source, "Source", "who calls: a service, node/NAME or person/NAME")                      \
   F(2, std::string, destination, "Destination", "the service called")                                        \
   F(3, Protocol, protocol, "Protocol", "tcp: connections; http: requests, of gRPC, too")                     \
   F(4, std::string, method, "Method", "of HTTP; other: an unusual one", kOmitEmpty)                                              \
@@ -40,7 +40,8 @@ MESH_ENUM(CurrentVerdict, std::uint8_t, MESH_CURRENT_VERDICT_VALUES)
   F(9, std::uint64_t, refused, "Refused", "of these, by policy: all or none", kOmitEmpty)                    \
   F(10, std::uint64_t, audited, "Audited", "of these, let through by an audit alone", kOmitEmpty)             \
   F(11, std::uint64_t, granted, "Granted", "of these, let through by a grant: all or none", kOmitEmpty) \
-  F(20, CurrentVerdict, current, "Current", "only in API responses: the verdict of the current policy", kOmitEmpty)
+  F(20, CurrentVerdict, current, "Current", "only in API responses: the verdict of the current policy", kOmitEmpty) \
+  F(21, ListOf<std::string>, groups, "Groups", "only in API responses: a person's groups that the mesh knows, as group/NAME", kOmitEmpty)
 struct Flow {
   MESH_MESSAGE(Flow, MESH_FLOW_FIELDS)
 };
@@ -154,7 +155,7 @@ struct FlowsResponse {
   MESH_MESSAGE(FlowsResponse, MESH_FLOWS_RESPONSE_FIELDS)
 };
 
-// Whether the text names a service or a node, in this cluster or in a peer.
+// Whether the text names a service or a node, in this cluster or in a peer, or a person.
 [[nodiscard]] bool is_valid_caller(std::string_view text);
 
 }  // namespace mesh::model

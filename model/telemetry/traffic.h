@@ -27,7 +27,8 @@ namespace mesh::model {
   F(13, double, errors, "Errors", "share of calls that failed or that the mesh rejected") \
   F(14, std::optional<double>, mean, "Mean", "seconds per request or turn; absent if not measured", kOmitEmpty) \
   F(15, double, turns, "Turns", "of TCP connections, per second", kOmitEmpty) \
-  F(16, std::optional<double>, error_replies, "ErrorReplies", "share of replies; absent if not measured", kOmitEmpty)
+  F(16, std::optional<double>, error_replies, "ErrorReplies", "share of replies; absent if not measured", kOmitEmpty) \
+  F(17, double, waiting, "Waiting", "seconds that its oldest call has had no response, if that is longer than the sample", kOmitEmpty)
 struct PairTraffic {
   MESH_MESSAGE(PairTraffic, MESH_PAIR_TRAFFIC_FIELDS)
 };

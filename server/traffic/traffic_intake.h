@@ -26,6 +26,7 @@ class TrafficIntake {
     std::string node_id{};
     std::shared_ptr<const model::Member> member{};  // null only if not `restricted`
     bool restricted = false;                        // to the services that the member may run
+    bool forwards = false;                          // it is enabled for people
     MonoTime received{};
     MonoTime next_due{};
   };

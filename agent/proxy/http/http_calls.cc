@@ -309,6 +309,13 @@ void HttpCalls::tally_waiting() {
   for (const auto& call : calls_) tally_if_waiting(*this, *call);
 }
 
+Duration HttpCalls::waiting() const {
+  Duration longest{};
+  for (const auto& call : calls_)
+    if (call->status() == 0 && call->has_whole_request()) longest = std::max(longest, worker_.loop().now() - call->record().received_at());
+  return longest;
+}
+
 void HttpCalls::record(const HttpCall& call, const EndReport& report) {
   const Duration took = call.took();
   count(call, report, took);

@@ -69,6 +69,8 @@ class HttpCalls final : net::HttpServerObserver, OpenFlowTable::Requests {
   // One request by this way, without retries. timeout: of all of it. on_end may be called from inside.
   void ask_once(std::unique_ptr<net::HttpStream> client, net::HttpRequest head, bool ends, std::shared_ptr<const model::RouteWay> way, Duration timeout, bool has_session = false);
   void tally_waiting();
+  // How long the oldest complete request has had no response.
+  [[nodiscard]] Duration waiting() const;
   // Policy or instances have changed.
   void recheck();
   // Lets go of the client and of every request. Nobody is called any more. why: for their spans.

@@ -513,6 +513,8 @@ model::LiveConnection Connection::live() const {
     out.sent = totals.sent;
     out.received = totals.received;
   }
+  if (http_) out.waiting = http_->waiting();
+  else if (turns_) out.waiting = turns_->waiting(worker_.loop().now());
   describe(out);
   if (relay_ == nullptr) return out;
   out.from = relay_->source_address().to_string();

@@ -51,6 +51,10 @@ class TurnMeter {
 
   // What was measured since the previous call.
   [[nodiscard]] TalliedTimes take(MonoTime now);
+  // How long a response has been due.
+  [[nodiscard]] Duration waiting(MonoTime now) const {
+    return clock_.waited(now, rule()).value_or(Duration{});
+  }
 
   // For a hot restart, after take(). Without a state, the connection's replies are not measured.
   [[nodiscard]] TurnState hand_over(MonoTime now);
