@@ -246,6 +246,20 @@ Status check_cas_level(const model::Catalog& catalog, const model::Command& comm
                command.level, cluster->level);
 }
 
+// An older leader would create a person's token without the person, and reject the rest as malformed.
+Status check_people_level(const model::Catalog& catalog, const model::Command& command) {
+  const auto for_person = [](const model::IntentionUpsertCommand& write) { return model::is_principal_source(write.intention.source); };
+  const bool needed = command.principal_put() || command.principal_delete() || command.forwarder_put() ||
+                      (command.acl_put() && command.acl_put()->person) ||
+                      (command.grant_put() && model::is_principal_source(command.grant_put()->grant.source)) ||
+                      (command.intention_upsert() && for_person(*command.intention_upsert())) ||
+                      (command.intention_batch() && std::ranges::any_of(command.intention_batch()->writes, for_person));
+  if (!needed || cluster_supports(catalog.cluster(), model::kPeopleLevel)) return {};
+  if (catalog.cluster() == nullptr) return error(Code::Unavailable, "this agent has not received the catalog yet");
+  return error(Code::Unsupported, "people and groups need command level {}, but the cluster uses {}; upgrade every server",
+               model::kPeopleLevel, catalog.cluster()->level);
+}
+
 }  // namespace
 
 Duration Call::reconnect_wait() const {
@@ -259,6 +273,8 @@ void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
   if (const Status may = check_permissions(*call, command); !may.ok()) return call->fail(may.error());
   if (const Status known = check_cas_level(call->view().catalog, command); !known.ok() && !call->is_forwarded())
+    return call->fail(known.error());
+  if (const Status known = check_people_level(call->view().catalog, command); !known.ok() && !call->is_forwarded())
     return call->fail(known.error());
   if (!command.kv() && command.by.empty()) command.by = user_of(*call);
   (void)call->take_body();  // the command has it

@@ -156,6 +156,12 @@
   ACT(AclWrite, Put, "/v1/mesh/acl", acl_mode_put, "")                                                                 \
   READ(Policy, AclRead, Get, "/v1/mesh/acl/secrets", acl_secrets, "")                                                  \
   ACT(AclWrite, Put, "/v1/mesh/acl/secrets", acl_secrets_put, "")                                                      \
+  READ(Policy, AclRead, Get, "/v1/mesh/people", people_list, "name")                                                   \
+  ACT(AclWrite, Put, "/v1/mesh/people/+name", principal_put, "")                                                       \
+  ACT(AclWrite, Delete, "/v1/mesh/people/+name", principal_delete, "")                                                 \
+  ACT(AclWrite, Put, "/v1/mesh/person-token", person_token_put, "name")                                                \
+  ACT(AclWrite, Put, "/v1/mesh/forwarding-hosts/:node", forwarding_host_put, "")                                       \
+  ACT(AclWrite, Delete, "/v1/mesh/forwarding-hosts/:node", forwarding_host_delete, "")                                 \
   READ(Policy, OperatorRead, Get, "/v1/mesh/migration", migration_status, "")                                          \
   ACT(AclWrite, Get, "/v1/mesh/migration/rows", migration_rows, "")                                                    \
   ACT(AclWrite, Put, "/v1/mesh/migration/rows", migration_write, "")                                                   \

@@ -17,7 +17,7 @@ inline constexpr std::string_view kServiceIntentions = "service-intentions";
 inline constexpr std::uint64_t kSourcePositionGap = 1024;  // lets a later write insert a source without moving others
 
 #define MESH_INTENTION_SOURCE_FIELDS(F)                                                                      \
-  F(1, std::string, name, "Name", "service that calls, * for any, node/NAME, or node/*")                     \
+  F(1, std::string, name, "Name", "service, *, node/NAME, node/*, person/NAME, person/* or group/NAME")      \
   F(2, std::optional<IntentionAction>, action, "Action", "allow, deny or audit; none with permissions")      \
   F(3, ListOf<Permission>, permissions, "Permissions", "the first that matches decides", kOmitEmpty | kConsulSecurity) \
   F(4, std::string, description, "Description", "for people", kOmitEmpty)                                    \

@@ -8,6 +8,8 @@ namespace {
 
 constexpr ActHandler kWritesFromStoredRows[] = {
     handlers::acl_token_put,                 // the stored expiry, and whether a chosen ID is in use
+    handlers::person_token_put,              // whether a chosen ID is in use
+    handlers::principal_put,                 // the issuer
     handlers::acl_token_clone,               // the original
     handlers::acl_auth_method_put,           // the ID of the name, if any
     handlers::acl_auth_method_delete,        // likewise

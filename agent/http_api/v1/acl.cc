@@ -14,6 +14,7 @@
 #include "model/acl/login.h"
 #include "model/acl/oidc_login.h"
 #include "model/names.h"
+#include "model/policy/people_list.h"
 #include "net/crypto/random_uuid.h"
 
 namespace mesh::agent {
@@ -203,6 +204,7 @@ void write_acl_object(std::unique_ptr<Call> call, model::AclPutCommand command) 
   command.object.secret_hash = secret.empty() ? Bytes() : net::sha256(secret);
   command.secret = secret;
   command.life = command.replace ? Duration{} : extras->life;
+  if (command.person && command.life == Duration{} && !command.object.expires_at) command.life = model::kPersonTokenLifeDefault;
   apply_and_show(std::move(call), model::make_command(std::move(command)), show_written_acl(kind, std::move(secret)));
 }
 
@@ -296,6 +298,17 @@ Status handlers::acl_role_named(Reading& reading) { return show_acl(reading, Acl
 void handlers::acl_token_put(std::unique_ptr<Call> call) { put_acl(std::move(call), AclKind::Token); }
 void handlers::acl_policy_put(std::unique_ptr<Call> call) { put_acl(std::move(call), AclKind::Policy); }
 void handlers::acl_role_put(std::unique_ptr<Call> call) { put_acl(std::move(call), AclKind::Role); }
+
+// Not a parameter of /v1/acl/token, because an older agent would ignore it and create an ordinary token.
+void handlers::person_token_put(std::unique_ptr<Call> call) {
+  const std::string name = model::principal_name(call->target().query.get("name").value_or(""));
+  if (const Status valid = model::check_principal_name(name); !valid.ok()) return call->fail(valid.error());
+  auto command = acl_put_of(*call, AclKind::Token);
+  if (!command.ok()) return call->fail(command.error());
+  command->person = model::Principal{.name = name, .subject = name.substr(name.find('/') + 1)};
+  if (command->object.description.empty()) command->object.description = "token of " + model::fold_name(name);
+  write_acl_object(std::move(call), std::move(*command));
+}
 
 void handlers::acl_token_delete(std::unique_ptr<Call> call) { delete_acl(std::move(call), AclKind::Token); }
 void handlers::acl_policy_delete(std::unique_ptr<Call> call) { delete_acl(std::move(call), AclKind::Policy); }

@@ -79,7 +79,11 @@ void write_intention(JsonWriter& out, const model::Rights& rights, const model::
   out.end_object();
 }
 
-model::Need to_read_rules(std::string_view service) { return model::intentions_to(service, model::AclAccess::Read); }
+model::Need to_read_rules(std::string_view service) {
+  // A rule for the service prefix "p" must not reveal what people may reach.
+  if (model::is_principal_source(service)) return {model::AclResource::Intention, model::AclAccess::Read, {}, model::Need::Of::All};
+  return model::intentions_to(service, model::AclAccess::Read);
+}
 
 // By the rights to either side.
 bool shows_pair(Reading& reading, std::string_view source, std::string_view destination) {
@@ -101,9 +105,9 @@ void answer_id(Call& call, const model::CommandResult& result) {
   }));
 }
 
-// Peerings, exports and sameness groups also determine which rules apply.
-std::uint64_t matching_index(const model::Catalog& catalog) {
-  return std::max({catalog.intentions_index(), catalog.peerings_index(), catalog.config_index()});
+// Peerings, exports, sameness groups and a person's groups also determine which rules apply.
+std::uint64_t matching_index(const model::Catalog& catalog, bool for_person) {
+  return std::max({catalog.intentions_index(), catalog.peerings_index(), catalog.config_index(), for_person ? catalog.acl_index() : 0});
 }
 
 // Consul's order: by precedence, then by source and destination.
@@ -226,7 +230,7 @@ Status handlers::intention_check(Reading& reading) {
   MESH_TRY_STATUS(reading.rights().require_if_migrated(to_read(model::AclResource::Service, pair.destination)));
   if (model::is_peer_key(pair.destination))
     return error(Code::Invalid, "the peer's intentions decide who can call {}; run the check in that cluster", pair.destination);
-  if (!reading.newer(std::max({matching_index(reading.catalog()), reading.catalog().grants_index(), reading.catalog().cluster_index()}))) return {};
+  if (!reading.newer(std::max({matching_index(reading.catalog(), model::is_person_source(pair.source)), reading.catalog().grants_index(), reading.catalog().cluster_index()}))) return {};
   const model::IntentionRules rules = model::rules_for(reading.catalog(), pair.destination, reading.view().made_at);
   const model::Decision decision = rules.decide(pair.source, pair.destination);
   JsonWriter& out = reading.json();
@@ -248,7 +252,8 @@ Status handlers::intentions_match(Reading& reading) {
   if (by != "source" && by != "destination")
     return error(Code::Invalid, "required query parameter 'by' is not source or destination");
   if (query.get("name").value_or("").empty()) return error(Code::Invalid, "required query parameter 'name' is not set");
-  if (!reading.newer(by == "source" ? matching_index(reading.catalog()) : reading.catalog().intentions_index())) return {};
+  const bool for_person = std::ranges::any_of(query.all("name"), [](std::string_view name) { return model::is_person_source(plain_name(name)); });
+  if (!reading.newer(by == "source" ? matching_index(reading.catalog(), for_person) : reading.catalog().intentions_index())) return {};
   JsonWriter& out = reading.json();
   out.begin_object();
   for (const std::string_view name : query.all("name")) {

@@ -1,0 +1,36 @@
+#include "model/policy/people_list.h"
+
+#include <algorithm>
+
+#include "model/catalog/catalog.h"
+#include "model/names.h"
+
+namespace mesh::model {
+
+MESH_MESSAGE_TABLE(ListedLogin, MESH_LISTED_LOGIN_FIELDS)
+MESH_MESSAGE_TABLE(ListedPrincipal, MESH_LISTED_PRINCIPAL_FIELDS)
+MESH_MESSAGE_TABLE(PeopleList, MESH_PEOPLE_LIST_FIELDS)
+
+std::string principal_name(std::string_view text) {
+  return std::string(is_principal_source(text) ? "" : kPersonPrefix).append(text);
+}
+
+PeopleList list_people(const Catalog& catalog, std::string_view name, WallTime now) {
+  PeopleList list;
+  for (const Principal* row : rows_of(catalog.principals(), fold_name(name))) {
+    if (!name.empty() && !same_name(row->name, name)) continue;
+    list.principals.push_back({row->name, row->issuer, row->subject, row->groups});
+    for (const std::string& accessor : row->tokens)
+      if (const AclObjectPtr token = catalog.acl_object(AclKind::Token, accessor);
+          token && !token->has_expired(now))
+        list.principals.back().logins.push_back({accessor, token->expires_at});
+  }
+  for (const Forwarder* host : rows_of(catalog.forwarders())) {
+    const std::string_view node = catalog.node_name_of(host->node_id.text());
+    list.hosts.emplace_back(node.empty() ? host->node_id.text() : node);
+  }
+  std::ranges::sort(list.hosts);
+  return list;
+}
+
+}  // namespace mesh::model
