@@ -5,7 +5,9 @@
 
 #include "base/telemetry/log.h"
 #include "daemon/steer/capture_list.h"
+#include "model/policy/person_exposure.h"
 #include "net/host/cgroup_tree.h"
+#include "net/socket/client_address.h"
 
 namespace mesh::daemon {
 
@@ -86,6 +88,14 @@ void SteeringService::request_client_table(const agent::AgentView& view) {
   for (const auto& [id, service] : view.local.services())
     if (agent::preserves_client_ip(service, view.catalog).value_or(false))
       return client_.request_client_table(view.local.node().address);
+}
+
+// The routes are in place before the first grant. A host whose own address is loopback, as in `meshd dev`,
+// usually has no helper. Only there may a person look like localhost, which the grant's warning reports.
+void SteeringService::prepare_for_people(const agent::AgentView& view) {
+  if (view.catalog.forwarders().size() == 0 || view.local.services().empty()) return;
+  net::set_person_route_optional(model::has_loopback_address(view.local.node()));
+  if (uses_helper_) client_.request_client_routes();
 }
 
 // The records stay valid without the helper, since their keys are never reused.

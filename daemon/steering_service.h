@@ -32,6 +32,7 @@ class SteeringService final : public agent::SnapshotSource {
     set_found_addresses(view.local.found_addresses());
     if (view.replica_ready) registered_.update(view);
     request_client_table(view);
+    prepare_for_people(view);
   }
   // Connections may be queued from before a restart, and only the helper has the records of their callers.
   [[nodiscard]] bool loading() const override { return helper_wait_.deadline() != kNever; }
@@ -73,6 +74,7 @@ class SteeringService final : public agent::SnapshotSource {
   void count_lost_datagrams(const steer::EgressReport& report);
   [[nodiscard]] agent::UdpSenderFact udp_sender_fact() const;
   void request_client_table(const agent::AgentView& view);
+  void prepare_for_people(const agent::AgentView& view);
 
   agent::DatagramQueue& datagrams_;
   agent::SnapshotBuilder& builder_;

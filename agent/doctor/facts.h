@@ -124,6 +124,8 @@ struct ClientIpFact {
   std::string failure{};               // why they see a placeholder; empty: they do not
   std::string fix{};
   std::set<std::string> filtered{};  // looked at: those that the placeholder cannot reach
+  std::set<std::string> for_people{};  // instances that people may call, if the placeholder has no route
+  bool people_are_local = false;       // they are then not refused
 };
 
 // Datagrams for mesh addresses that never reached the agent; zero unless some were dropped recently.

@@ -103,6 +103,8 @@ Backend::Outcome Backend::hand_over(const HandOver& message, std::vector<UniqueF
   outcome.answer = steer(*sockets);
   if (outcome.answer.mode == Mode::SkLookup && sockets->dns_udp) add_dns_answers(outcome);
   add_senders(message.senders, outcome);
+  if (message.client_routes && !message.client_addresses)
+    if (const Status routed = route_clients(); !routed.ok()) LOG_WARN("people cannot reach this host's services", {"cause", routed.error()});
   if (!message.client_addresses) return outcome;
   auto table = open_client_table();
   outcome.answer.client_table = table.ok();
@@ -143,11 +145,16 @@ UdpDrops Backend::udp_drops() const {
   return drops;
 }
 
-// The routes come first: with them alone, applications are reachable and see a placeholder.
-Result<UniqueFd> Backend::open_client_table() {
+Status Backend::route_clients() {
   routes_clients_ = true;
   MESH_TRY_STATUS(add_client_routes());
   if (const Trouble failed = sk_lookup_.admit_placeholders(); failed.any()) return Error(Code::Io, failed.message);
+  return {};
+}
+
+// The routes come first: with them alone, applications are reachable and see a placeholder.
+Result<UniqueFd> Backend::open_client_table() {
+  MESH_TRY_STATUS(route_clients());
   if (choice_ == Choice::Nftables) return error(Code::Unsupported, "meshd-steer runs with --mode nftables");
   MESH_TRY(hooks, attach_client_hooks({sk_lookup_.folder(), cgroup_root_}));
   return std::move(hooks.table);
@@ -157,7 +164,7 @@ void Backend::restore_client_routes() const {
   if (!routes_clients_) return;
   route_replies_from(node_address_);
   if (const Status added = add_client_routes(); !added.ok())
-    LOG_WARN("services with preserve_client_ip are unreachable", {"cause", added.error()});
+    LOG_WARN("services with preserve_client_ip are unreachable, and people reach none", {"cause", added.error()});
 }
 
 Answer Backend::steer(const Sockets& sockets) {

@@ -56,6 +56,7 @@ class Backend {
   [[nodiscard]] Answer steer(const Sockets& sockets);
   [[nodiscard]] Answer redirect(const Sockets& sockets, const Trouble& why);
   void add_dns_answers(Outcome& outcome) const;
+  [[nodiscard]] Status route_clients();
   [[nodiscard]] Result<UniqueFd> open_client_table();
   [[nodiscard]] Status attach_senders(Mode mode);
   void add_senders(bool requested, Outcome& outcome);

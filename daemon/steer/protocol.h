@@ -43,7 +43,8 @@ MESH_ENUM(Fault, std::uint8_t, MESH_STEER_FAULT_VALUES)
   F(5, std::uint16_t, ipv6_port, "Ipv6Port", "on ::1, for capture by nftables; 0: none") \
   F(10, bool, client_addresses, "ClientAddresses", "a service has preserve_client_ip") \
   F(11, bool, senders, "Senders", "the agent requests the SenderDescriptors") \
-  F(12, std::string, node_address, "NodeAddress", "with client_addresses: where UDP applications receive")
+  F(12, std::string, node_address, "NodeAddress", "with client_addresses: where UDP applications receive") \
+  F(13, bool, client_routes, "ClientRoutes", "people may call, which needs only the routes of client_addresses")
 struct HandOver {
   MESH_MESSAGE(HandOver, MESH_STEER_HAND_OVER_FIELDS)
 

@@ -40,6 +40,7 @@ constexpr std::uint32_t kSyntheticNetwork = 0xf7000000;  // 247.0.0.0/8
 using ClientTable = std::shared_ptr<ClientSlot::Entry>;  // its first entry
 
 std::atomic<bool> client_table_awaited{false};
+std::atomic<bool> person_route_optional{false};
 
 Monitor<ClientTable>& shared_client_table() {
   static Monitor<ClientTable> table;
@@ -134,6 +135,8 @@ bool has_client_route() {
          ::connect(probe.get(), to.get(), to.size) == 0;
 }
 
+void set_person_route_optional(bool optional) { person_route_optional = optional; }
+
 bool is_placeholder_filtered(const Address& to) {
   const UniqueFd client(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   const UniqueFd listener(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
@@ -188,9 +191,10 @@ void show_datagram_client(int socket, const Address& to, const ShownAddresses& s
 int ClientSlot::claim(int socket, const IpAddress& placeholder, const ShownAddresses& shown,
                       MonoTime deadline) {
   release();
-  if (!has_client_table()) {
+  if (shown.is_person || !has_client_table()) {
     if (placeholder == kUnknownClientInNamespace || has_client_route())
       return bind_client_source(socket, placeholder);
+    if (shown.is_person) return person_route_optional ? 0 : EADDRNOTAVAIL;
     const bool can_bind = shown.client_is_own && shown.client.is_v4() == placeholder.is_v4();
     return can_bind ? bind_client_source(socket, shown.client) : EADDRNOTAVAIL;
   }

@@ -36,6 +36,7 @@ struct ShownAddresses {
   IpAddress client;            // for accept() and getpeername()
   IpAddress server{};          // for getsockname(); 0.0.0.0 leaves it unchanged
   bool client_is_own = false;  // it is this host's, so without a table it can be the real source
+  bool is_person = false;      // it sees the placeholder itself, with or without a table
 };
 
 // Maps the BPF array. An invalid descriptor drops the current one. Either ends await_client_table().
@@ -46,6 +47,8 @@ void await_client_table(bool awaited);
 [[nodiscard]] bool has_client_table();
 // Whether a helper has routed the placeholders in this network namespace.
 [[nodiscard]] bool has_client_route();
+// Lets a person's connection come from this host's usual source address while there is no route.
+void set_person_route_optional(bool optional);
 
 // Whether a TCP connection from the IPv4 placeholder to `to`, on this host, is dropped or rejected. Port 0
 // tries a temporary listener. Blocks for up to 250 ms.

@@ -138,7 +138,9 @@ void StreamConnect::Operation::connected(int status) {
     return retry->start_after(retry_pause);
   }
   if (status == UV_EADDRNOTAVAIL && options.shown && !is_namespace_alias(to.address().ip) && !has_client_route())
-    return finish(error(Code::Unavailable, "cannot connect to {} with preserve_client_ip: meshd-steer has not added its route; run 'meshctl doctor' on that host", to.to_string()));
+    return finish(options.shown->is_person
+                      ? error(Code::Unavailable, "the application would take a person for a process of its own host, because meshd-steer has not added the route for 247.0.0.1; run 'meshctl doctor' on that host")
+                      : error(Code::Unavailable, "cannot connect to {} with preserve_client_ip: meshd-steer has not added its route; run 'meshctl doctor' on that host", to.to_string()));
   if (status != 0)
     return finish(socket_error("connect", -status).context("while connecting to {}", to.to_string()));
   auto stream = Stream::Block::finish(loop, std::exchange(block, nullptr));
@@ -156,7 +158,7 @@ void StreamConnect::Operation::timed_out() {
     if (retry != nullptr) retry->stop();
     return start();
   }
-  const std::string_view hint = options.shown ? "; with preserve_client_ip, packet filters must admit 247.0.0.0/30" : "";
+  const std::string_view hint = options.shown ? "; for people and with preserve_client_ip, packet filters must admit 247.0.0.0/30" : "";
   finish(error(Code::Timeout, "while connecting to {}: timed out{}", to.to_string(), hint));
 }
 

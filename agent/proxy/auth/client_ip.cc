@@ -1,5 +1,6 @@
 #include "agent/proxy/auth/client_ip.h"
 
+#include "base/hash.h"
 #include "model/catalog/catalog.h"
 
 namespace mesh::proxy {
@@ -31,6 +32,10 @@ std::optional<ClientIp> confirm_reported_ip(const model::Catalog& catalog, const
 
 }  // namespace
 
+ClientIp person_client(const CallerName& source) {
+  return {.origin = ClientIp::Origin::Person, .person = xxh3_64(source.text())};
+}
+
 ClientIp connected_client(const net::Endpoint& address) {
   return address.is_unix() ? ClientIp{} : remote_client_at(address.address().ip);
 }
@@ -46,6 +51,7 @@ ClientIp local_client(const ProxySnapshot& snapshot, const net::Endpoint& addres
 }
 
 std::optional<ClientIp> reported_client(const ProxySnapshot& snapshot, const ReportedCall& call) {
+  if (call.source.is_person()) return person_client(call.source);
   // A peer's addresses may overlap with this site's, and its connections come from a local gateway.
   if (call.source.is_remote()) return ClientIp{.ip = net::pseudo_address(call.source.peer())};
   const auto reported = net::Address::parse(call.reported);

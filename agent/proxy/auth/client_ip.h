@@ -13,6 +13,9 @@ namespace mesh::proxy {
 
 inline constexpr Duration kCallerLookupWaitMax = seconds(2);
 
+// REQUIRES source.is_person(). It applies to every instance, and nothing that is reported changes it.
+[[nodiscard]] ClientIp person_client(const CallerName& source);
+
 // A client that connected to an ingress listener or a direct port.
 [[nodiscard]] ClientIp connected_client(const net::Endpoint& address);
 

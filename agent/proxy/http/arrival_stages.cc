@@ -196,7 +196,10 @@ Step BreakerStage::operator()(StageContext& context) {
 // encoded for gRPC-Web.
 std::optional<std::string> HttpStages::on_arrival(StageContext& context) {
   const bool outbound = context.from.direction == Direction::Outbound;
-  if (outbound)
+  // A person is outside the mesh, and could claim to be localhost in X-Forwarded-For.
+  if (outbound && context.from.source.is_person())
+    drop_forwarding({}, context.request.head.headers);
+  else if (outbound)
     check_ingress(context);
   else if (context.from.direct)
     sanitize_direct(context);

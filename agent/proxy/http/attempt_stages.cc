@@ -135,6 +135,7 @@ Step read_selection(StageContext& context) {
 ClientIp client_ip_of(const StageContext& context) {
   const HttpOrigin& from = context.from;
   const ProxySnapshot& snapshot = *context.worker.snapshot();
+  if (from.source.is_person()) return person_client(from.source);
   if (from.is_agent()) return reported_client(snapshot, reported_call(context)).value_or(ClientIp{});
   if (from.outsider || from.direct) return connected_client(from.address);
   return local_client(snapshot, from.address, from.container_ip);
@@ -214,14 +215,15 @@ Step forward_to_application(StageContext& context) {
   }
   const bool needs_continue = !context.call.ends() && head.headers.has_token("expect", "100-continue") &&
                               protocol_of(instance, port) != model::Protocol::Http;
+  const bool shows_client = instance.client_ip || context.from.source.is_person();
   const auto* dedicated =
       login == nullptr
           ? nullptr
           : login->application(pools, instance, port, greeting,
-                               instance.client_ip ? client_ip_of(context) : ClientIp{}, dedicates);
+                               shows_client ? client_ip_of(context) : ClientIp{}, dedicates);
   const Step step =
       dedicated != nullptr ? open_dedicated(context, *login, *dedicated, std::move(head))
-      : instance.client_ip
+      : shows_client
           ? open_for_client(context, instance, port, greeting, client_ip_of(context), std::move(head))
           : open_upstream(context, application_pool(context, port, greeting), std::move(head));
   if (needs_continue && step == Step::Continue)

@@ -175,7 +175,8 @@ class DestinationStage {
 [[nodiscard]] Step resolve_port(StageContext& context);
 // REQUIRES a request from another agent.
 [[nodiscard]] ReportedCall reported_call(const StageContext& context);
-// Sends the request on a connection on which the application sees `client`. REQUIRES instance.client_ip.
+// Sends the request on a connection on which the application sees `client`. REQUIRES instance.client_ip,
+// or a person.
 [[nodiscard]] Step open_for_client(StageContext& context, const LocalInstance& instance,
                                    std::string_view port, const Bytes& greeting, const ClientIp& client,
                                    net::HttpRequest&& head);

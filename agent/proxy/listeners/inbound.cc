@@ -244,7 +244,7 @@ void InboundConnection::call(const Preface& preface) {
   call_state_ = CallState::Pending;
   const LocalInstance* instance = find_instance(*worker_.snapshot(), preface.instance, destination_.text());
   std::optional<ClientIp> client;
-  if (instance != nullptr && instance->client_ip) {
+  if (instance != nullptr && (instance->client_ip || source_.is_person())) {
     const ReportedCall reported{source_, peer_node_id(), stream_->remote().address().ip, preface.source_address};
     client = reported_client(*worker_.snapshot(), reported);
     if (!client && caller_wait_ == nullptr) {
@@ -260,6 +260,7 @@ void InboundConnection::call(const Preface& preface) {
   const model::Decision decision = decide(preface.instance, instance);
   if (!decision.allowed) return refuse({decision.reason, "denied by the destination's policy", decision.rule});
   if (instance != nullptr && instance->unproven && preface.relies_on_checks) return refuse(unproven_instance());
+  if (!preface.udp_instance.empty() && source_.is_person()) return refuse({ReasonCode::ProtocolError, "a person cannot use a UDP port", {}});
   if (!preface.udp_instance.empty()) return serve_udp(instance, preface.port, client.value_or(ClientIp{}));
   if (port.address == nullptr) return refuse(port.failure());
   if (auto full = take_inbound_slot(*instance)) return refuse(std::move(*full));

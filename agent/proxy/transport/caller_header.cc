@@ -1,6 +1,8 @@
 #include "agent/proxy/transport/caller_header.h"
 
 #include "agent/proxy/transport/proxy_header.h"
+#include "model/policy/principal.h"
+#include "net/socket/client_address.h"
 
 namespace mesh::proxy {
 
@@ -34,8 +36,10 @@ Bytes binary_header(char family, ByteView addresses, std::string_view caller) {
 Bytes caller_header(model::ProxyProtocol version, const net::Endpoint& from, const net::Endpoint& to, std::string_view caller) {
   const bool text = version == model::ProxyProtocol::V1;
   if (version == model::ProxyProtocol::None) return {};
-  if (from.is_unix()) return text ? Bytes("PROXY UNKNOWN\r\n") : binary_header(kUnspecified, {}, caller);
-  const net::Address source = from.address();
+  const bool is_person = model::is_person_source(caller);
+  if (from.is_unix() && !is_person) return text ? Bytes("PROXY UNKNOWN\r\n") : binary_header(kUnspecified, {}, caller);
+  net::Address source = from.is_unix() ? net::Address{} : from.address();
+  if (is_person) source.ip = net::kUnknownClientV4;
   net::Address target = to.is_unix() ? net::Address{net::IpAddress::loopback(), 0} : to.address();
   // Both are of one family; the program knows where it listens.
   if (source.ip.is_v6() != target.ip.is_v6()) target.ip = source.ip.is_v6() ? *net::IpAddress::parse("::1") : net::IpAddress::loopback();

@@ -14,7 +14,7 @@ namespace mesh::proxy {
 inline constexpr std::uint8_t kCallerNameTlv = 0xE0;
 
 // from: what connected; without an IP address (a unix socket) the header says that it is not known. to: where the program
-// listens. Empty for None.
+// listens. Empty for None. A person always has the placeholder's address.
 [[nodiscard]] Bytes caller_header(model::ProxyProtocol version, const net::Endpoint& from, const net::Endpoint& to, std::string_view caller);
 
 }  // namespace mesh::proxy

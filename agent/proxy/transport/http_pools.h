@@ -83,7 +83,7 @@ class HttpPools {
   [[nodiscard]] net::HttpClientPool* client_reserve(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const net::IpAddress& client, FairQuota::Slot& slot);
   // The connections that all callers share.
   [[nodiscard]] net::HttpClientPool& shared(const LocalInstance& instance, std::string_view port, const Bytes& greeting) { return *program_pool(instance, port, greeting, {}).pool; }
-  // For an instance with preserve_client_ip: the connections on which it sees this client. The caller limits their number.
+  // For a person, or an instance with preserve_client_ip: the connections on which it sees this client. The caller limits their number.
   [[nodiscard]] net::HttpClientPool& for_client(const LocalInstance& instance, std::string_view port, const Bytes& greeting, const ClientIp& client);
   struct AgentKey {
     const CallerName& source;

@@ -65,7 +65,8 @@ void ProgramDial::try_next() {
     return refusals_.back()->start_after({});
   }
   net::ConnectOptions options{.deadline = deadline_};
-  if (setting_) options.shown = shown_addresses(*setting_, to.address().ip, client_);
+  if (client_.origin == ClientIp::Origin::Person) options.shown = shown_for_person(*worker_.snapshot(), to.address().ip);
+  else if (setting_) options.shown = shown_addresses(*setting_, to.address().ip, client_);
   auto on_connected = [this, at = to.address()](Result<std::unique_ptr<net::Stream>> result) {
     if (const Status allowed = result.ok() ? check_owner(at) : Status(); !allowed.ok()) result = allowed.error();
     connected(std::move(result));

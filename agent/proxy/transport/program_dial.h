@@ -7,6 +7,7 @@
 // A listener of a service to which the instance yields counts as a refusal (listener_guard.h).
 //
 // With preserve_client_ip the application sees `client` (shown_addresses.h), and an IPv6 client prefers its IPv6 listener.
+// A person appears as a placeholder in any case.
 //
 // Where the service says so (`tls`) it is called by TLS, with certificate, name and dates checked.
 //

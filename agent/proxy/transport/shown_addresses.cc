@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "net/host/own_address.h"
 #include "net/host/socket_owner.h"
+#include "net/socket/namespace_sockets.h"
 
 namespace mesh::proxy {
 namespace {
@@ -56,6 +57,14 @@ std::optional<net::ShownAddresses> shown_addresses(const ClientIpSetting& settin
   if (setting.at_any_address && to.is_loopback() && !setting.own_ip.is_loopback())
     shown.server = server_address_for(shown.client, setting.own_ip);
   return shown;
+}
+
+std::optional<net::ShownAddresses> shown_for_person(const ProxySnapshot& snapshot, const net::IpAddress& to) {
+  const auto is_there = [&to](const ServiceBind& bind) { return bind.container_ip == to; };
+  if (!net::is_namespace_alias(to) && !is_host_address(to) &&
+      std::ranges::none_of(*snapshot.containers, is_there) && !net::is_own_address(to))
+    return std::nullopt;
+  return net::ShownAddresses{.client = net::kUnknownClientV4, .is_person = true};
 }
 
 Result<net::SocketFacts> find_local_listener(const net::Address& where) {

@@ -1,5 +1,5 @@
-// What an application with preserve_client_ip sees of a connection, given its client's address and the
-// addresses and listeners of this host. Any thread.
+// What an application sees of a connection from a person or with preserve_client_ip, given its client's
+// address and the addresses and listeners of this host. Any thread.
 #pragma once
 
 #include <optional>
@@ -15,9 +15,11 @@ struct ClientIp {
     Remote,     // another host or an ingress client; it is never shown with an address of the destination
     Host,       // a process of this host; `ip` is the node's address
     Container,  // a container or pod on this host, which may be the destination itself
+    Person,     // shown as a placeholder to every application, whatever its preserve_client_ip
   };
   net::IpAddress ip = net::kUnknownClientV4;
   Origin origin = Origin::Remote;
+  std::uint64_t person = 0;  // a hash of the name, so that people share no HTTP connections
 
   friend auto operator<=>(const ClientIp&, const ClientIp&) = default;  // NOLINT(modernize-use-nullptr)
 };
@@ -33,6 +35,10 @@ struct ClientIp {
 [[nodiscard]] std::optional<net::ShownAddresses> shown_addresses(const ClientIpSetting& setting,
                                                                  const net::IpAddress& to,
                                                                  const ClientIp& client);
+
+// The same for a person, and for any instance.
+[[nodiscard]] std::optional<net::ShownAddresses> shown_for_person(const ProxySnapshot& snapshot,
+                                                                  const net::IpAddress& to);
 
 // The socket that would accept a connection to this address of the host. NotFound: there is none.
 [[nodiscard]] Result<net::SocketFacts> find_local_listener(const net::Address& where);

@@ -42,6 +42,12 @@ void SteerClient::request_client_table(const std::string& node_address) {
   hand_over(*sockets_);
 }
 
+void SteerClient::request_client_routes() {
+  if (std::exchange(requests_client_routes_, true) || requests_client_table_ || !sockets_) return;
+  net::await_client_table(true);
+  hand_over(*sockets_);
+}
+
 Result<UniqueFd> connect_to_helper(const std::string& path) {
   if (path.empty() || path.size() > net::kUnixPathBytesMax) return error(Code::Invalid, "the path '{}' is empty or too long", path);
   UniqueFd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
@@ -76,6 +82,7 @@ Status SteerClient::send() {
   message.dns_tcp = sockets_->dns_tcp.has_value();
   message.egress = true;
   message.client_addresses = requests_client_table_;
+  message.client_routes = requests_client_routes_;
   message.node_address = node_address_;
   message.senders = static_cast<bool>(options_.on_senders);
   message.ipv6_port = sockets_->ipv6_port;
@@ -124,6 +131,8 @@ void SteerClient::on_answer(steer::Answer answer) {
     if (!sent && answer.client_failure.empty()) answer.client_failure = "the running version of meshd-steer does not support it";
     if (!answer.client_failure.empty() && answer.client_failure != state_.answer.client_failure)
       LOG_WARN("applications cannot see the addresses of their clients", {"cause", answer.client_failure});
+  } else if (requests_client_routes_) {
+    net::await_client_table(false);
   }
   if (options_.on_senders) {
     const auto first = received.end() - (answer.senders && received.size() >= steer::kSenderDescriptors ? steer::kSenderDescriptors : 0);
@@ -142,7 +151,7 @@ void SteerClient::on_answer(steer::Answer answer) {
 void SteerClient::lost(Link link, const Error& cause) {
   readable_.reset();
   connection_.reset();
-  if (requests_client_table_) net::await_client_table(false);
+  if (requests_client_table_ || requests_client_routes_) net::await_client_table(false);
   timer_->start_after(retry_.next());
   state_.link = link;
   state_.failure = cause.message;

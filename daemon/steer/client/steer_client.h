@@ -71,6 +71,8 @@ class SteerClient {
   // From now on, also requests the table of net/socket/client_address.h, and installs it for this process.
   void request_client_table(const std::string& node_address);
   [[nodiscard]] bool requests_client_table() const { return requests_client_table_; }
+  // From now on, also requests the routes of that file's placeholders.
+  void request_client_routes();
   // Hands nothing over any more: the sockets are about to close here, and live on elsewhere.
   void forget() { sockets_.reset(); }
 
@@ -90,6 +92,7 @@ class SteerClient {
   Options options_;
   std::optional<SteerSockets> sockets_;
   bool requests_client_table_ = false;
+  bool requests_client_routes_ = false;
   std::string node_address_;
   SteerState state_;
   std::optional<SteerState> told_;  // the state as the observer knows it

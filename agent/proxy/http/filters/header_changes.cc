@@ -3,6 +3,7 @@
 
 #include "agent/proxy/http/client_address.h"
 #include "agent/proxy/http/filters/filter.h"
+#include "net/socket/client_address.h"
 
 namespace mesh::proxy {
 namespace {
@@ -30,7 +31,8 @@ Verdict change_headers(FilterContext& context) {
   // The changes may replace X-Forwarded-For, and later filters need the client's address too.
   if (way->has_templates || !way->request_headers.empty()) {
     const net::Address client = client_address(context.snapshot, context.from, context.request);
-    if (way->has_templates) variables = {client.ip.to_string(), client.port};
+    const net::IpAddress& ip = context.from.source.is_person() ? net::kUnknownClientV4 : client.ip;
+    if (way->has_templates) variables = {ip.to_string(), client.port};
   }
   change(headers, way->request_headers, variables ? &*variables : nullptr);
   if (!way->response_headers.empty())
