@@ -161,7 +161,10 @@ class Explanation {
  private:
   void add(FindingLevel level, model::CheckName check, std::string where, std::string what, std::string fix = {}) {
     out_.findings.push_back({level, check, std::move(where), std::move(what), std::move(fix)});
-    if (check == "policy") out_.findings.back().subject = policy_pair_;
+    Finding& step = out_.findings.back();
+    if (check == "policy") step.subject = policy_pair_;
+    if (check == "response") step.subject.service = step.where;
+    if (step.where == route_) step.subject.route = route_;
   }
 
   [[nodiscard]] bool runs_here(const std::string& service) const {
@@ -502,6 +505,7 @@ class Explanation {
 
   void rule_targets(const model::RouteChain::Rule& rule, std::vector<model::RouteTarget>& out, const std::string& host = {}) {
     const std::string where = fmt::format("{} {}{}{}", destination_, describe_match(rule), host.empty() ? "" : " at ", host);
+    route_ = where;
     add(FindingLevel::Ok, "routes", where, describe_ways(rule));
     if (answers_itself(rule.route->destination)) return filters(rule, where);
     for (const model::RouteChain::Share& share : rule.shares) {
@@ -736,6 +740,7 @@ class Explanation {
   std::vector<Delivery> deliveries_;  // one for each share and target of the request's route
   model::Diagnosis out_;
   model::FindingSubject policy_pair_;  // whose policy is being explained
+  std::string route_;                  // the rule that is being explained
 };
 
 }  // namespace

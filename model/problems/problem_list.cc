@@ -49,7 +49,7 @@ void sanitize(HostReport& report) {
     FindingSubject& subject = finding.subject;
     finding.check = CheckName(sanitized_finding_text(finding.check));
     for (std::string* text : {&finding.where, &finding.what, &finding.fix, &finding.cause, &subject.service,
-                              &subject.instance, &subject.node, &subject.source})
+                              &subject.instance, &subject.node, &subject.source, &subject.route})
       *text = sanitized_finding_text(*text);
   }
   report.restarts.resize(report.enabled ? std::min(report.restarts.size(), kHostRestartsMax) : 0);

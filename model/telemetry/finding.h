@@ -22,7 +22,8 @@ using CheckName = TableName<struct CheckRow>;
   F(1, std::string, service, "Service", "", kOmitEmpty)                                  \
   F(2, std::string, instance, "Instance", "its ID", kOmitEmpty)                          \
   F(3, std::string, node, "Node", "the other host, or that of the instance", kOmitEmpty) \
-  F(4, std::string, source, "Source", "the caller of the service", kOmitEmpty)
+  F(4, std::string, source, "Source", "the caller of the service", kOmitEmpty)           \
+  F(5, std::string, route, "Route", "the rule of the service's routes", kOmitEmpty)
 struct FindingSubject {
   MESH_MESSAGE(FindingSubject, MESH_FINDING_SUBJECT_FIELDS)
 };

@@ -72,9 +72,9 @@ std::string service_named(const Call& call, std::string_view parameter) {
 void keep_route_findings(const model::Rights& rights, std::vector<model::Finding>& findings) {
   const auto route = std::ranges::find(findings, model::CheckName("routes"), &model::Finding::check);
   if (route == findings.end()) return findings.clear();
-  std::erase_if(findings, [&rights, where = route->where](const model::Finding& step) {
-    if (step.check == "response") return !rights.allows(model::intentions_to(step.where, model::AclAccess::Read));
-    return step.where != where || (step.check != "routes" && where.find(' ') == std::string::npos);
+  std::erase_if(findings, [&rights, first = *route](const model::Finding& step) {
+    if (step.check == "response") return !rights.allows(model::intentions_to(step.subject.service, model::AclAccess::Read));
+    return first.subject.route.empty() ? step != first : step.subject.route != first.subject.route;
   });
 }
 
