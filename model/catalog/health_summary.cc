@@ -101,7 +101,16 @@ bool is_sidecar_service(const Catalog& catalog, std::string_view name) {
          std::ranges::all_of(catalog.unjoined_instances_of(name, SIZE_MAX), is_sidecar);
 }
 
-HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& request, WallTime now) {
+bool is_scaled_in(const Catalog& catalog, const RowTable<Member>& members, const std::string& node_id) {
+  const Member* member = members.find(node_id);
+  if (member == nullptr || !member->ephemeral) return false;
+  const Check* health = catalog.check(node_id, kSerfHealth);
+  return health != nullptr && health->status == CheckStatus::Critical &&
+         health->output == kAgentStoppedOutput;
+}
+
+HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& request, WallTime now,
+                               const RowTable<Member>& members) {
   Rights rights = request.viewer.rights(catalog, now);
   HealthSummary summary{.index = catalog.index()};
   std::unordered_map<const Node*, std::size_t> node_rows;
@@ -117,10 +126,13 @@ HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& req
     for (const InstanceView& instance : catalog.instances_of(service.name)) {
       if (!rights.shows(to_read(AclResource::Node, instance.node->name))) continue;
       count_instance(row, instance);
-      row.status = std::min(row.status.value_or(instance.status), instance.status);
+      if (instance.status != CheckStatus::Critical ||
+          !is_scaled_in(catalog, members, instance.node->id.text()))
+        row.status = std::min(row.status.value_or(instance.status), instance.status);
       const auto node = node_rows.find(instance.node);
       if (node != node_rows.end()) count_instance(summary.nodes[node->second], instance);
     }
+    if (row.instances > 0 && !row.status) row.status = CheckStatus::Critical;  // all were scaled in
     if (!request.omit_services) summary.services.push_back(std::move(row));
   }
   sort_worst_first(summary);

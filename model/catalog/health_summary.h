@@ -2,6 +2,8 @@
 #pragma once
 
 #include "model/acl/viewer.h"
+#include "model/catalog/row_table.h"
+#include "model/cluster/member.h"
 #include "model/problems/problem.h"
 
 namespace mesh::model {
@@ -82,9 +84,13 @@ struct HealthSummary {
 // Whether all instances of this name are sidecars, which belong to another service.
 [[nodiscard]] bool is_sidecar_service(const Catalog& catalog, std::string_view name);
 
-// Linear in the size of the catalog, so call it off the event loops.
+// Whether the host is ephemeral and was stopped cleanly, as an autoscaler does to scale in.
+[[nodiscard]] bool is_scaled_in(const Catalog& catalog, const RowTable<Member>& members,
+                                const std::string& node_id);
+
+// Linear in the size of the catalog, so call it off the event loops. Only servers have the members.
 [[nodiscard]] HealthSummary summarize_health(const Catalog& catalog, const SummaryRequest& request,
-                                             WallTime now);
+                                             WallTime now, const RowTable<Member>& members = {});
 
 // Completes a summary of checks with the problems that the same viewer sees. `list` is null if they are
 // unknown.

@@ -2,6 +2,7 @@
 
 #include "base/text/utf8.h"
 #include "model/acl/credentials.h"
+#include "model/catalog/health_summary.h"
 #include "model/names.h"
 #include "model/service/sidecar.h"
 #include "model/telemetry/finding_subject.h"
@@ -29,16 +30,6 @@ bool repeats_other_failure(const model::Catalog& catalog, const model::Check& ch
     return other->status != model::CheckStatus::Passing &&
            (other->service_id.empty() || model::same_name(other->service_id, sidecar->proxy->service_id));
   });
-}
-
-// As an autoscaler does to scale in.
-bool is_scaled_in(const model::Catalog& catalog, const model::RowTable<model::Member>& members,
-                  const std::string& node_id) {
-  const model::Member* member = members.find(node_id);
-  if (member == nullptr || !member->ephemeral) return false;
-  const model::Check* health = catalog.check(node_id, model::kSerfHealth);
-  return health != nullptr && health->status == model::CheckStatus::Critical &&
-         health->output == model::kAgentStoppedOutput;
 }
 
 const model::Check* check_at(const model::Catalog& catalog, ByteView key) {
@@ -235,7 +226,7 @@ void CheckWatch::scan(const model::Catalog& catalog, WallTime now,
       const bool falls = added || std::exchange(failing.recovered, std::nullopt).has_value();
       if (falls && !failing.reported) failing.began = failing.problem.since = now;
       failing.planned =
-          is_scaled_in(catalog, members, key.first) ||
+          model::is_scaled_in(catalog, members, key.first) ||
           (key.second != model::kSerfHealth &&
            (drained.contains({key.first, ""}) || drained.contains({key.first, check->service_id})));
       if (falls && status == model::CheckStatus::Critical && !check->service_id.empty() && !failing.planned)

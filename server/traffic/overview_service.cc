@@ -19,8 +19,9 @@ void OverviewService::compute(const Caller& caller, UniqueFunction<Bytes()> job,
 }
 
 void OverviewService::summary(Request<model::SummaryRequest>& request, net::RpcReply reply) {
-  auto job = [catalog = parts_.state().catalog(), query = std::move(request.message)] {
-    return encode(model::summarize_health(catalog, query, wall_now()));
+  auto job = [catalog = parts_.state().catalog(), members = parts_.state().members(),
+              query = std::move(request.message)] {
+    return encode(model::summarize_health(catalog, query, wall_now(), members));
   };
   compute(request.caller, std::move(job), std::move(reply));
 }
