@@ -37,6 +37,7 @@ class Loop;
 
 namespace mesh::model {
 struct DrainEvidence;
+struct RunOrigin;
 }
 
 namespace mesh::agent {
@@ -69,6 +70,7 @@ struct HostParts {
   HostCall<Status> ready{};  // whether this host can use the mesh
   UniqueFunction<void()> on_dns_token{};  // HttpApi::dns_rights() may be others now
   HostCall<model::DrainEvidence, std::string> drain_evidence{};  // of an instance, or of the host if the ID is empty
+  HostCall<Result<model::RunOrigin>, std::string, std::optional<std::uint64_t>> run_as{};  // by service, and the cgroup to confirm
 };
 
 struct MeshParts;

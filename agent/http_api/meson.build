@@ -15,7 +15,7 @@ agent_http_api_cold_lib = static_library('agent_http_api_cold',
   'mesh/traffic_history.cc', 'mesh/api_usage.cc', 'token_store.cc', 'mesh/oidc.cc', 'mesh/people.cc',
   'v1/traffic.cc', 'v1/peering_reads.cc', 'v1/peering_status.cc', 'v1/peering_writes.cc', 'v1/migration.cc', 'mesh/config_yaml.cc',
   'mesh/overview.cc', 'mesh/policy_preview.cc', 'mesh/preview.cc', 'mesh/relay.cc', 'mesh/relay_stream.cc', 'mesh/relay_target.cc', 'mesh/rights.cc',
-  'mesh/drain.cc', 'mesh/metric_visibility.cc', 'mesh/problems.cc', 'mesh/silences.cc', 'mesh/service_tap.cc', 'mesh/ui.cc', 'nomad_rejections.cc',
+  'mesh/drain.cc', 'mesh/run_as.cc', 'mesh/metric_visibility.cc', 'mesh/problems.cc', 'mesh/silences.cc', 'mesh/service_tap.cc', 'mesh/ui.cc', 'nomad_rejections.cc',
   'protect/callers.cc', 'protect/handlers.cc', 'protect/planner.cc', 'protect/port_probes.cc', 'protect/service_rules.cc',
   cpp_pch: pch, dependencies: [agent, base, gossip, model, net, shared_pch], kwargs: cold)
 agent_http_api = declare_dependency(link_with: [agent_http_api_lib, agent_http_api_cold_lib], include_directories: root,

@@ -250,6 +250,8 @@
   ACT(Named, Get, "/v1/mesh/explain/route", mesh_explain_route, "source destination method path header")               \
   ACT(AgentSecrets, Post, "/v1/mesh/probe", mesh_probe, "source destination method path header node")                  \
   ACT(AgentRead, Get, "/v1/mesh/whoami", mesh_whoami, "uid cgroup")                                                    \
+  ACT(Named, Get, "/v1/mesh/run/:service", mesh_run_origin, "cgroup")                                                  \
+  ACT(Named, Post, "/v1/mesh/run/:service", mesh_run_record, "cgroup program user")                                    \
   ACT(AclWrite, Put, "/v1/mesh/allowed-services/:node", mesh_allowed_services_put, "")                                 \
   ACT(AclWrite, Post, "/v1/mesh/join-tokens", mesh_join_token_create, "")                                              \
   ACT(AclWrite, Get, "/v1/mesh/join-tokens", mesh_join_token_list, "")                                                 \

@@ -370,6 +370,13 @@ const std::string& socket_path_of(const ServiceDefinition& definition) {
   return sidecar && !sidecar->proxy.socket_path.empty() ? sidecar->proxy.socket_path : definition.socket_path;
 }
 
+std::vector<ProcessMatch> ProcessMatch::alternatives() const {
+  if (units.empty()) return {*this};
+  std::vector<ProcessMatch> all;
+  for (const std::string& one : units) all.push_back({.unit = one, .cgroup = cgroup, .user = user, .exe = exe});
+  return all;
+}
+
 std::string stored_datacenter(const std::string& datacenter, const std::string& peer) {
   return peer.empty() ? datacenter : std::string(kPeerPrefix) + peer;
 }

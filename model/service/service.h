@@ -71,10 +71,17 @@ struct ServiceAddress {
   F(1, std::string, unit, "Unit", "systemd unit, such as web.service", kOmitEmpty | kSecurity)               \
   F(2, std::string, cgroup, "Cgroup", "path below the cgroup root", kOmitEmpty | kSecurity)                  \
   F(3, std::string, user, "User", "name or number", kOmitEmpty | kSecurity)                                  \
-  F(4, std::string, exe, "Exe", "always refused; use unit, cgroup or user", kOmitEmpty)
+  F(4, std::string, exe, "Exe", "always refused; use unit, cgroup or user", kOmitEmpty)                      \
+  F(5, ListOf<std::string>, units, "Units", "several systemd units, of which any matches; not in the catalog", kOmitEmpty | kSecurity)
+// In an instance, `units` is empty or has several entries, and `unit` is the first. A release that lacks `units` thus reads a
+// narrower rule.
 struct ProcessMatch {
   MESH_MESSAGE(ProcessMatch, MESH_PROCESS_MATCH_FIELDS)
+
+  // One rule for each of its units, without `units`. A rule that has no such list yields itself.
+  [[nodiscard]] std::vector<ProcessMatch> alternatives() const;
 };
+inline constexpr std::size_t kProcessUnitsMax = 16;
 
 // Who may open the unix socket of an upstream.
 #define MESH_UPSTREAM_SOCKET_FIELDS(F)                                                                       \

@@ -30,7 +30,7 @@ ProcessRules::ProcessRules(std::vector<ProcessRule> rules, std::vector<std::stri
     : rules_(std::move(rules)), guarded_(guarded.begin(), guarded.end()), on_ipv6_loopback_(std::move(on_ipv6_loopback)) {
   for (std::uint32_t i = 0; i < rules_.size(); ++i) {
     const ProcessRule& rule = rules_[i];
-    guarded_.insert(rule.service);
+    if (!rule.one_off) guarded_.insert(rule.service);
     for (const std::uint64_t cgroup : rule.cgroups) by_cgroup_[cgroup].push_back(i);
     too_many_ = too_many_ || rule.cgroups.size() > kCgroupWalkMax;
     if (!rule.folder.empty()) with_folder_.push_back(i);

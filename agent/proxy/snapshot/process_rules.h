@@ -43,6 +43,7 @@ struct ProcessRule {
   std::uint32_t rank = 0;                // higher: narrower
   bool library_mode = false;             // written in a definition that sets library_mode
   std::vector<std::uint32_t> except_uids{};  // sorted; they identify other services
+  bool one_off = false;                      // for a command of `meshctl run`; it does not make the service guarded
 
   friend bool operator==(const ProcessRule&, const ProcessRule&) = default;
 };
