@@ -134,6 +134,8 @@ class AgentPart {
   void probe(const model::ExplainQuestion& question, agent::ExamineDone done);
   void identify(uid_t uid, std::optional<std::uint64_t> cgroup, Done<model::ProcessIdentity> done);
   void open_tap(model::TapFilter filter, Done<std::unique_ptr<proxy::Taps::Tap>> done);
+  void certify_person(std::string name, std::string secret, UniqueFunction<void(Status)> done);
+  void forward(proxy::ForwardedClient client);
   void reload(UniqueFunction<void(agent::ReloadResult)> done) { done(options_.reload()); }
   void readiness(UniqueFunction<void(Status)> done);
 

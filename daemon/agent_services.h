@@ -14,6 +14,7 @@
 namespace mesh::agent {
 class CallerWatch;
 class GrpcServer;
+class PersonCertificates;
 class QuotaReports;
 class TraceExporter;
 class TrafficReports;
@@ -68,6 +69,7 @@ class AgentServices {
   [[nodiscard]] const proxy::ProxySnapshotPtr& snapshot() const { return builder_.snapshot(); }
   [[nodiscard]] agent::CertificateKeeper& keeper() const { return *keeper_; }
   [[nodiscard]] agent::TrafficReports& traffic() { return *traffic_; }
+  [[nodiscard]] agent::PersonCertificates* people() const { return people_; }  // null without ports.forward
   [[nodiscard]] SteeringService* steering() { return steering_; }
   [[nodiscard]] const SteeringService* steering() const { return steering_; }  // null in `meshd dev`
 
@@ -92,6 +94,7 @@ class AgentServices {
   SteeringService* steering_ = nullptr;
   FederationPart* federation_ = nullptr;
   agent::CertificateKeeper* keeper_ = nullptr;
+  agent::PersonCertificates* people_ = nullptr;
 };
 
 }  // namespace mesh::daemon

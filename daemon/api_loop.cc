@@ -11,6 +11,7 @@
 #include "base/telemetry/log.h"
 #include "base/mailbox.h"
 #include "daemon/host_config.h"
+#include "daemon/process/forward_listener.h"
 #include "daemon/process/metrics_listener.h"
 #include "model/kv/kv.h"
 #include "net/host/own_address.h"

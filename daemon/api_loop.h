@@ -30,6 +30,7 @@
 
 namespace mesh::daemon {
 
+class ForwardListener;
 class MetricsListener;
 
 class ApiLoop {
@@ -118,6 +119,7 @@ class ApiLoop {
   std::unique_ptr<HttpsFiles> https_files_;         // likewise
   std::unique_ptr<net::HttpOriginServer> http_;
   std::unique_ptr<MetricsListener> metrics_listener_;  // null without ports.metrics
+  std::unique_ptr<ForwardListener> forward_listener_;  // null without ports.forward
   std::unique_ptr<dns::ServerLookups> lookups_;
   std::unique_ptr<dns::ReverseIndex> reverse_index_;
   std::unique_ptr<dns::Server> dns_;

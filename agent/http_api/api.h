@@ -61,6 +61,9 @@ class HttpApi final : public net::HttpHandler {
   void handle(net::HttpRequest request, const net::HttpPeer& peer,
               std::unique_ptr<net::HttpExchange> exchange) override;
 
+  // The same for ports.forward, which serves only sign-on and forwarding (mesh/forwarding.cc).
+  void handle_workstation(net::HttpRequest request, const net::HttpPeer& peer, std::unique_ptr<net::HttpExchange> exchange);
+
   // Applies the tokens that changed in the configuration. The others keep any value set through the API,
   // and so does a token that is persisted.
   void reload_tokens(const model::AgentTokens& before, const model::AgentTokens& after);
@@ -80,6 +83,7 @@ class HttpApi final : public net::HttpHandler {
   };
 
   void identify(Request&& request);
+  void identify_workstation(Request&& request);
   void on_token(Request request, const Result<model::TokenCheckResponse>& known);
   void route(Request&& request);
   void read_shared(ReadForwarder::Read&& read, const ApiCaller* caller = nullptr);  // null: the forwarder returned the read

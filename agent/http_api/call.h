@@ -15,6 +15,7 @@
 #include "agent/http_api/v1/leaves.h"
 #include "agent/http_api/target.h"
 #include "agent/http_api/transfers.h"
+#include "agent/proxy/listeners/forwarded_client.h"
 #include "agent/proxy/telemetry/taps.h"
 #include "agent/rpc/server_client.h"
 #include "agent/view.h"
@@ -71,6 +72,8 @@ struct HostParts {
   UniqueFunction<void()> on_dns_token{};  // HttpApi::dns_rights() may be others now
   HostCall<model::DrainEvidence, std::string> drain_evidence{};  // of an instance, or of the host if the ID is empty
   HostCall<Result<model::RunOrigin>, std::string, std::optional<std::uint64_t>> run_as{};  // by service, and the cgroup to confirm
+  HostCall<Status, std::string, std::string> certify_person{};  // by name and token secret; the proxy gets the certificate
+  UniqueFunction<void(proxy::ForwardedClient)> forward{};
 };
 
 struct MeshParts;

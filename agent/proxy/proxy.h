@@ -81,6 +81,7 @@ class Taps;
 class ClusterRates;
 class ApiMeter;
 class Worker;
+struct ForwardedClient;
 struct HandedConnection;
 struct HandedUdp;
 struct ProxyMetrics;
@@ -105,6 +106,9 @@ class Proxy {
   void publish(ProxySnapshotPtr snapshot);
   // Closes the idle connections that are kept to this instance, because someone may be waiting for its workers.
   void release_workers(const ProxySnapshot& snapshot, std::string_view instance_id) const;
+
+  // Connects a person to a service. Main thread, while the workers run.
+  void forward(ForwardedClient client);
 
   // Of both directions. Any thread.
   [[nodiscard]] std::size_t open_connections() const;
@@ -192,7 +196,7 @@ class Proxy {
   std::unique_ptr<ProxyMetrics> metrics_;
   std::unique_ptr<SharedBudgets> budgets_;
   std::vector<std::shared_ptr<Worker>> workers_;
-  std::size_t adopted_ = 0;  // spreads adopted connections over the workers
+  std::size_t adopted_ = 0;  // spreads adopted and forwarded connections over the workers
 };
 
 }  // namespace mesh::proxy

@@ -246,6 +246,7 @@ class Checker {
     port("mesh", ports.mesh);
     port("gateway", ports.gateway);
     port("metrics", ports.metrics);
+    port("forward", ports.forward);
   }
 
   void limits(const ConfigLimits& limits) {
@@ -603,6 +604,7 @@ Config::Ports effective_ports(const ConfigPorts& ports) {
   take(out.mesh, ports.mesh);
   take(out.gateway, ports.gateway);
   take(out.metrics, ports.metrics);
+  take(out.forward, ports.forward);
   return out;
 }
 
@@ -734,8 +736,9 @@ Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& tex
   if (config.traces.tls != ClientTlsFiles{} && config.traces.to.starts_with("http:"))
     return error(Code::Invalid, "traces.ca and traces.certificate need an https:// URL in traces.to");
   const ConfigHttps& https = config.https;
-  if (config.ports.https != kPortOff && (https.certificate.empty() || https.key.empty() || (https.verify_clients && https.ca.empty())))
-    return error(Code::Invalid, "ports.https needs the files https.certificate and https.key; https.verify_clients needs https.ca");
+  if (config.ports.need_https_files() && (https.certificate.empty() || https.key.empty() || (https.verify_clients && https.ca.empty())))
+    return error(Code::Invalid, "ports.{} needs the files https.certificate and https.key; https.verify_clients needs https.ca",
+                 config.ports.https != kPortOff ? "https" : "forward");
   if (config.ports.metrics != kPortOff && config.http_config.allow_metrics_from.empty())
     return error(Code::Invalid, "ports.metrics requires http_config.allow_metrics_from; list the scrapers' networks, as in [10.0.0.9/32]");
   return config;

@@ -40,7 +40,8 @@ inline constexpr FieldFlags kReloadable = 128;
   F(5, std::optional<std::int32_t>, gossip, "Gossip", "gossip; default 8301")                              \
   F(6, std::optional<std::int32_t>, mesh, "Mesh", "inbound mesh traffic; default 8303")                    \
   F(7, std::optional<std::int32_t>, gateway, "Gateway", "mesh gateway; default 8304") \
-  F(8, std::optional<std::int32_t>, metrics, "Metrics", "serves only /metrics, on the bind address; default -1")
+  F(8, std::optional<std::int32_t>, metrics, "Metrics", "serves only /metrics, on the bind address; default -1") \
+  F(9, std::optional<std::int32_t>, forward, "Forward", "serves only people's logins and connections, on the bind address; default -1")
 struct ConfigPorts {
   MESH_MESSAGE(ConfigPorts, MESH_CONFIG_PORTS_FIELDS)
 };
@@ -325,6 +326,8 @@ struct Config {
     std::int32_t mesh = 8303;
     std::int32_t gateway = 8304;
     std::int32_t metrics = kPortOff;
+    std::int32_t forward = kPortOff;
+    [[nodiscard]] bool need_https_files() const { return https != kPortOff || forward != kPortOff; }
     friend bool operator==(const Ports&, const Ports&) = default;
   };
   std::shared_ptr<const ConfigFile> written{};  // the merged sources, without defaults

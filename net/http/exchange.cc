@@ -208,6 +208,25 @@ void HttpExchange::start(HttpResponse response) {
   write(first);
 }
 
+// The session of an origin server ignores upgrades, so the response bypasses it.
+Result<HandedStream> HttpExchange::upgrade(std::string_view protocol) {
+  if (connection_ == nullptr || connection_->socket_ == nullptr || connection_->peer_ended_)
+    return error(Code::Unavailable, "the client has closed the connection");
+  HttpServerConnection& connection = *connection_;
+  if (!stream_->has_own_connection()) return error(Code::Invalid, "an upgrade requires HTTP/1.1");
+  if (!connection.input_.empty() || connection.update_usage().input_bytes != 0)
+    return error(Code::Invalid, "the client sent data before the response to its upgrade");
+  if (on_answer_) on_answer_({101, {}, {}});
+  started_ = true;
+  on_closed_ = nullptr;
+  connection.socket_->write(fmt::format(
+      "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: {}\r\n\r\n", protocol));
+  HandedStream handed = connection.socket_->hand_over();
+  connection.close();
+  if (!handed.socket) return error(Code::Unavailable, "the connection has failed");
+  return handed;
+}
+
 bool HttpExchange::write(ByteView piece) {
   if (connection_ == nullptr || omit_body_) return true;
   const bool room = stream_->send(piece);

@@ -94,6 +94,10 @@ class HttpExchange final : HttpStreamObserver {
   void end();
   void set_on_writable(UniqueFunction<void()> fn) { on_writable_ = std::make_shared<UniqueFunction<void()>>(std::move(fn)); }
 
+  // Or accepts an upgrade: sends 101 and gives up the connection. Invalid, and still unanswered: it is HTTP/2, or the
+  // client has not waited for the response. Unavailable: the client is gone. REQUIRES not yet answered, and no body.
+  [[nodiscard]] Result<HandedStream> upgrade(std::string_view protocol);
+
   // fn is called at most once if the peer closes or breaks the connection (or it is forced by stop) before the answer
   // is complete. A parked request is dropped there; fn may destroy the exchange. A peer that only half-closed would
   // still read an answer.

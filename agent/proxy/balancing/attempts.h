@@ -111,6 +111,7 @@ class Attempts {
   bool needs_load_ = false;
   bool unknown_site_ = false;
   bool pinned_ = false;
+  std::shared_ptr<const std::string> closed_to_person_;  // why instances were omitted; null if none was
 };
 
 }  // namespace mesh::proxy

@@ -31,6 +31,9 @@ class EndpointSelector {
   // `pool` is the service or one of its route targets. Returns null if no instance has the port.
   [[nodiscard]] Candidates* candidates(const Asked& asked, const std::string& pool, const std::string& port,
                                        MonoTime now);
+  // Why candidates() gives a person none of the usable instances. Empty if it gives some, or there are none.
+  [[nodiscard]] std::string why_closed_to_people(const ServiceName& service, const std::string& pool,
+                                                 const std::string& port) const;
   [[nodiscard]] const ProxySnapshot& snapshot() const { return *snapshot_; }
   [[nodiscard]] RetryBudget& retries(const std::string& service) { return services_[service].retries; }
   [[nodiscard]] AnswerTimes& answer_times(const std::string& service) { return services_[service].latency; }

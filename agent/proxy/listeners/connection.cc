@@ -293,9 +293,9 @@ void Connection::tally_in_flight() {
   if (http_) return http_->tally_waiting();
   if (!relay_ || !tried_) return;
   TalliedFlight flight;
-  flight.sent = relay_->bytes_to_destination() - std::exchange(tallied_sent_, relay_->bytes_to_destination());
-  flight.received = relay_->bytes_to_source() - std::exchange(tallied_received_, relay_->bytes_to_source());
-  flight.stuck = flight.received == 0 && tallied_received_ != 0 && relay_->source_sent_last() ? 1 : 0;
+  flight.sent = relay_->bytes_to_destination() - std::exchange(tallied_.sent, relay_->bytes_to_destination());
+  flight.received = relay_->bytes_to_source() - std::exchange(tallied_.received, relay_->bytes_to_source());
+  flight.stuck = flight.received == 0 && tallied_.received != 0 && relay_->source_sent_last() ? 1 : 0;
   if (flight.empty()) return;
   CallTally& tally = worker_.call_tally();
   tally.count_in_flight(source_, destination_, {destination_, tried_.get()}, flight);
@@ -486,8 +486,8 @@ void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteS
   make_relay(std::move(source), std::move(destination), before.relay.idle, before.relay.half_close);
   if (turns_) turns_->resume(before.turns, worker_.loop().turn_began());
   if (before.called) tried_ = called_endpoint(*before.called);
-  tallied_sent_ = before.relay.sent;
-  tallied_received_ = before.relay.received;
+  tallied_.sent = before.relay.sent;
+  tallied_.received = before.relay.received;
   if (tried_ && peer_) worker_.call_tally().links().adopt({source_, destination_, tried_->node_id.text()}, relay_->destination_socket());
   tally_open();
   relay_->go_on(before.relay);

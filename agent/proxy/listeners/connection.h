@@ -52,6 +52,8 @@ class Connection : private Rounds::Visited {
   virtual void start() = 0;
   // The worker's snapshot has other rules or instances: ends the connection if it is no longer allowed.
   void recheck();
+  // Ends a person's connection to this forwarding host if its token or the host's role has ended.
+  void recheck_person();
   // Ends the connection if the other agent's certificate does not count any more: its node was removed, or its chain
   // leads to one of these roots (the hashes of their keys), which are not believed any more.
   void recheck_peer(std::span<const Bytes> removed_roots);
@@ -123,6 +125,13 @@ class Connection : private Rounds::Visited {
   void count_call(model::ReasonCode reason);
   [[nodiscard]] std::uint64_t session_key() const;  // in the SessionTable
 
+  struct Person {
+    std::string token;  // its accessor
+    BreakerPlace slot{};
+  };
+  // Counts the connection against the limit of source_. REQUIRES person_.
+  [[nodiscard]] bool take_person_slot(std::uint32_t max);
+
   // A connection that does not carry HTTP is a call. It is counted when it ends or has been open for a second,
   // unless it is still waiting for a response that the instance normally sends.
   enum class CallState : std::uint8_t { None, Pending, Counted };
@@ -143,6 +152,7 @@ class Connection : private Rounds::Visited {
   SessionTable::Hold session_;   // likewise, of pinned_, if the service has port ranges
   std::shared_ptr<const Outsider> outsider_;  // null: it has come by no ingress
   std::shared_ptr<IngressClient> ingress_client_;  // likewise, but set from the accept
+  std::unique_ptr<Person> person_;              // set if its client is a person's workstation
   std::shared_ptr<const DirectTarget> direct_;  // set if its listener leads to one instance
   std::optional<PoolLease> lease_;            // set if the leg to the other agent is mesh-tcp/2
   std::shared_ptr<const MeshEndpoint> tried_;  // the last instance, if the worker's CallTally is enabled
@@ -153,6 +163,10 @@ class Connection : private Rounds::Visited {
 
  private:
   class Resting;
+  struct TalliedBytes {
+    std::uint64_t sent = 0;
+    std::uint64_t received = 0;
+  };
   Duration visit(MonoTime now) override;
   Duration visit_relay(MonoTime now);
   [[nodiscard]] bool awaits_response() const;
@@ -190,8 +204,7 @@ class Connection : private Rounds::Visited {
   bool has_tcp_limits_ = false;
   std::uint8_t rest_doublings_ = 0;
   std::uint32_t requests_seen_ = 0;  // at the last visit
-  std::uint64_t tallied_sent_ = 0;   // by tally_in_flight()
-  std::uint64_t tallied_received_ = 0;
+  TalliedBytes tallied_;             // by tally_in_flight()
   std::unique_ptr<TurnMeter> turns_;  // with a relay, unless HTTP has switched to it
   std::unique_ptr<Relay> relay_;
   std::unique_ptr<HttpCalls> http_;

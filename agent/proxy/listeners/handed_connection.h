@@ -55,7 +55,8 @@ struct CalledInstance {
   F(25, std::string, captured, "Captured", "the registered address that selected the pinned instance; empty: none", kOmitEmpty) \
   F(26, std::optional<bool>, has_tcp_limits, "HasTCPLimits", "its service's timeouts replace silence_timeout; none: unknown", kOmitEmpty) \
   F(27, std::optional<TurnState>, turns, "Turns", "of a relay; none from releases up to 0.4.0", kOmitEmpty) \
-  F(28, std::optional<CalledInstance>, called, "Called", "likewise", kOmitEmpty)
+  F(28, std::optional<CalledInstance>, called, "Called", "likewise", kOmitEmpty) \
+  F(29, std::string, person_token, "PersonToken", "its accessor; empty: the client is not a person's workstation", kOmitEmpty)
 struct ConnectionState {
   MESH_MESSAGE(ConnectionState, MESH_CONNECTION_STATE_FIELDS)
 };

@@ -1,5 +1,5 @@
 // A connection that a local program made to a mesh address, or to the address of an upstream, or a client from outside the mesh to
-// an ingress. Worker loop only.
+// an ingress, or a person through ports.forward (outbound_person.cc). Worker loop only.
 //
 // Steps: who calls (kernel; from outside: the service that lets it in) -> where to (route; ingress.h) -> which instances (candidates) -> one after the other until one connects,
 // bounded in number and time; the last one gets silence_timeout -> relay. An instance of this node is authorized here and dialled directly; another one is
@@ -27,16 +27,18 @@ namespace mesh::proxy {
 inline constexpr std::size_t kEarlyBytesMax = 16 * 1024;  // of the program, sent before the status and kept until then
 
 class FrontendWait;
+struct ForwardedClient;
 struct NegotiatedCall;
 
 class OutboundConnection final : public Connection, public DialObserver, net::StreamObserver {
  public:
   // bind: the listener was made for it; null: a mesh address.
   OutboundConnection(ConnectionTable& table, std::unique_ptr<net::Stream> client, const ServiceBind* bind);
+  OutboundConnection(ConnectionTable& table, std::unique_ptr<net::ByteStream> client, const ForwardedClient& request);
   ~OutboundConnection() override;
 
   void start() override;
-  [[nodiscard]] bool from_elsewhere() const override { return bind_ && bind_->ingress != nullptr; }
+  [[nodiscard]] bool from_elsewhere() const override { return is_ingress() || person_; }
 
  private:
   struct Tries {
@@ -59,6 +61,12 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
     std::unique_ptr<net::StreamConnect> bypass;
   };
 
+  [[nodiscard]] bool is_ingress() const { return bind_ && bind_->ingress != nullptr; }
+  void start_for_person();
+  void call_as_person();
+  void report_connected();
+  void report_refusal(const EndReport& report);
+  void on_finish(const EndReport& report) override { if (person_ && client_) report_refusal(report); }
   void route(const net::Stream& client);
   void await_frontend(EndReport failure, UniqueFunction<void()> retry);
   void let_in();
@@ -97,7 +105,7 @@ class OutboundConnection final : public Connection, public DialObserver, net::St
   void no_longer_pending();
   [[nodiscard]] std::string with_caller(std::string text) const;
   [[nodiscard]] Asked asked() const;
-  [[nodiscard]] bool has_gateway_limits() const { return from_elsewhere() && bind_->ingress->upstream != nullptr; }
+  [[nodiscard]] bool has_gateway_limits() const { return is_ingress() && bind_->ingress->upstream != nullptr; }
   [[nodiscard]] std::optional<EndReport> take_place();
 
   // The client before the status (StreamObserver).

@@ -92,6 +92,7 @@ struct MeshEndpoint {
   bool drained = false;       // it is in maintenance mode
   bool host_drained = false;  // its host is
   bool checked = false;       // it or its host has a health check, apart from gossip's
+  bool admits_people = true;  // false: its host belongs to a peer or runs an older release
   std::uint32_t stored_address = 0;  // see model::AddressedInstance
 
   [[nodiscard]] bool usable() const { return healthy && weight != 0; }
@@ -328,6 +329,8 @@ struct RevokedCertificates {
   friend bool operator==(const RevokedCertificates&, const RevokedCertificates&) = default;
 };
 
+using PersonIdentities = PersistentMap<std::string, std::shared_ptr<const net::TlsIdentity>>;  // by source: "person/alice"
+
 using CompilingServices = PersistentMap<std::string, int>;  // pending batches of regular expressions
 
 // The parts that snapshot sources supply finished. A draining process retains those whose source it lacks.
@@ -342,6 +345,7 @@ struct SourcedParts {
   std::shared_ptr<const Logins> logins;           // null unless a gateway on this host has a login
   std::shared_ptr<TokenRequests> token_requests;  // may be null
   std::shared_ptr<const Tracing> tracing;  // null: trace headers pass as they are
+  std::shared_ptr<const PersonIdentities> person_identities;  // null unless this host has forwarded for a person
 
   SourcedParts();
   friend bool operator==(const SourcedParts&, const SourcedParts&) = default;
@@ -445,7 +449,7 @@ using ProxySnapshotPtr = std::shared_ptr<const ProxySnapshot>;
 // For messages: the address of the endpoint's agent, or its host_name() if that is in another site.
 [[nodiscard]] std::string agent_location(const ProxySnapshot& snapshot, const ServiceName& service, const MeshEndpoint& endpoint);
 
-// The identity with which a source ("web", "node/host-a") calls; null: there is none yet. A service never calls as its
+// The identity with which a source ("web", "node/host-a", "person/alice") calls; null: there is none yet. A service never calls as its
 // node: what intentions say of the service would not hold then.
 [[nodiscard]] std::shared_ptr<const net::TlsIdentity> identity_for(const ProxySnapshot& snapshot, const CallerName& source);
 [[nodiscard]] bool has_identity(const ProxySnapshot& snapshot, const CallerName& source);

@@ -1,0 +1,96 @@
+// The part of Connection and OutboundConnection that is specific to a person's connection from a workstation.
+// The protocol is in docs/internals/formats/forward.md.
+#include <algorithm>
+
+#include "agent/proxy/http/http_calls.h"
+#include "agent/proxy/listeners/connection_table.h"
+#include "agent/proxy/listeners/forwarded_client.h"
+#include "agent/proxy/listeners/outbound.h"
+#include "base/telemetry/log.h"
+#include "model/identity/forward_protocol.h"
+
+namespace mesh::proxy {
+
+using model::ReasonCode;
+
+namespace {
+
+std::optional<EndReport> check_person_token(const ProxySnapshot& snapshot, const std::string& token) {
+  if (!snapshot.people->is_forwarder(snapshot.node_id.text()))
+    return EndReport{ReasonCode::NoLongerAllowed, "this host may not forward connections", {}};
+  if (!snapshot.people->has_token(token))
+    return EndReport{ReasonCode::NoLongerAllowed, "the person's token has expired or was deleted", {}};
+  return std::nullopt;
+}
+
+}  // namespace
+
+bool Connection::take_person_slot(std::uint32_t max) {
+  auto counter = worker_.breaker({source_.text(), {}});
+  if (!counter->take(BreakerKind::Connections, max)) return false;
+  person_->slot = BreakerPlace(std::move(counter), BreakerKind::Connections);
+  return true;
+}
+
+// A connection that is not admitted yet is waiting for the snapshot that has its token.
+void Connection::recheck_person() {
+  if (finished_ || !person_ || party_.service.empty()) return;
+  if (auto ended = check_person_token(*worker_.snapshot(), person_->token)) return cut(std::move(*ended));
+  // Only a new connection obtains a certificate, and further requests may need one.
+  if (has_identity(*worker_.snapshot(), source_)) return;
+  if (http_ && !http_->is_ending()) http_->shut_down(kNever);
+  if (resting_) end_rest();
+}
+
+OutboundConnection::OutboundConnection(ConnectionTable& table, std::unique_ptr<net::ByteStream> client,
+                                       const ForwardedClient& request)
+    : OutboundConnection(table, std::unique_ptr<net::Stream>(), nullptr) {
+  client_ = std::move(client);
+  port_ = request.port;
+  declared_protocol_ = request.protocol;
+  source_ = CallerName::parse(request.person);
+  destination_ = ServiceName::local(request.service);
+  person_ = std::make_unique<Person>(Person{request.token});
+}
+
+// The snapshot can be older than the catalog by which the request was checked.
+void OutboundConnection::start_for_person() {
+  client_->set_observer(this);
+  if (!take_person_slot(kPersonConnectionsMax))
+    return refuse({ReasonCode::Overloaded,
+                   fmt::format("{} has reached the limit of {} connections through this host; close some",
+                               source_, kPersonConnectionsMax),
+                   {}});
+  auto is_ready = [this](const ProxySnapshot& latest) {
+    return latest.people->has_token(person_->token) && has_identity(latest, source_);
+  };
+  if (is_ready(*snapshot_)) return call_as_person();
+  loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), destination_.text(),
+                                           std::move(is_ready), kCertificateWaitMax,
+                                           [this](const auto&) { call_as_person(); });
+}
+
+void OutboundConnection::call_as_person() {
+  loading_.reset();
+  snapshot_ = worker_.snapshot();
+  if (auto ended = check_person_token(*snapshot_, person_->token)) return refuse(std::move(*ended));
+  call({});
+}
+
+void OutboundConnection::report_connected() {
+  client_->write(model::kForwardConnected);
+  LOG_EVENT("forwarding a person's connection", {"person", source_.text()}, {"service", destination_.text()},
+            {"port", port_}, {"client", client_->remote().to_string()}, {"token", person_->token});
+}
+
+// Closes in order, because a reset could overtake the line.
+void OutboundConnection::report_refusal(const EndReport& report) {
+  std::string line = fmt::format("{} {}", enum_text(report.reason), report.text);
+  std::ranges::replace_if(line, [](unsigned char c) { return c < ' '; }, ' ');
+  line.resize(std::min(line.size(), model::kForwardLineBytesMax - 1));
+  client_->write(line + '\n');
+  client_->shutdown_write();
+  client_.reset();
+}
+
+}  // namespace mesh::proxy
