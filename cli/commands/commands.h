@@ -27,6 +27,7 @@ class Client;
 [[nodiscard]] Command wait_command();
 [[nodiscard]] std::vector<Command> acl_commands();
 [[nodiscard]] std::vector<Command> login_commands();    // and logout
+[[nodiscard]] std::vector<Command> forward_commands();
 [[nodiscard]] std::vector<Command> host_commands();     // join, leave
 [[nodiscard]] Command cluster_init_command();           // of the noun cluster
 [[nodiscard]] Command cluster_recover_command();        // the same

@@ -9,6 +9,7 @@
 #include "cli/commands/commands.h"
 #include "cli/invocation.h"
 #include "cli/login/callback_server.h"
+#include "cli/login/saved_address.h"
 #include "cli/login/saved_login.h"
 #include "cli/output.h"
 #include "model/acl/oidc_login.h"
@@ -155,6 +156,7 @@ Status run_login(Invocation& run) {
   const bool device = run.has("device") || (!wants_browser && !environment_value("SSH_CONNECTION").empty());
   MESH_TRY(token, (device ? log_in_by_device : log_in_by_browser)(run, *client, request, timeout));
   MESH_TRY(login, read_response<SavedLogin>(token));
+  login.flags = connection_flags(run, client->agent());
   if (Status stored = store_login(run, *client, login); !stored.ok()) {
     (void)revoke_login(*client, login);
     return stored;
@@ -167,7 +169,18 @@ Status run_login(Invocation& run) {
   return {};
 }
 
+// Whether a command without an address means an agent on this host, which may be stopped.
+bool defaults_to_local_agent(const Invocation& run) {
+  const auto client = run.make_client(seconds(10));
+  if (!client.ok()) return true;
+  const auto login = read_saved_login((*client)->agent());
+  return !login.ok() || *login || (*client)->identify_agent().ok();
+}
+
 Status run_logout(Invocation& run) {
+  if (!run.has("secret-file") &&
+      (!given_address(run).empty() || (has_https_login() && !defaults_to_local_agent(run))))
+    MESH_TRY_STATUS(use_saved_address(run));
   MESH_TRY(client, run.client());
   const auto login = read_saved_login(client->agent());
   if (run.has("secret-file")) {
@@ -216,7 +229,8 @@ std::vector<Command> login_commands() {
        .run = run_login},
       {.path = "logout",
        .summary = "Revoke and remove the token of 'meshctl login'",
-       .details = "With --secret-file, revokes that token instead.",
+       .details = "On a host without an agent, the default address is that of your only login.\n"
+                  "With --secret-file, revokes that token instead.",
        .examples = {{"meshctl logout", "sign out"}},
        .run = run_logout}};
 }

@@ -19,7 +19,7 @@ MESH_MESSAGE_TABLE(SavedLogin, MESH_SAVED_LOGIN_FIELDS)
 
 namespace {
 
-constexpr ByteCount kSavedLoginBytesMax{4096};
+constexpr ByteCount kSavedLoginBytesMax{16384};
 
 // Units, package scripts and cron jobs run these as root, and must not depend on root's last login.
 constexpr std::string_view kHostNouns[] = {"debug", "dns",    "doctor",  "identity", "join", "leave",
@@ -58,8 +58,8 @@ Result<std::optional<SavedLogin>> read_saved_login(std::string_view agent) {
 
 Result<std::string> saved_token(std::string_view agent, std::string_view command) {
   const std::string_view noun = command.substr(0, command.find(' '));
-  if (noun == "login" || noun == "logout" || (geteuid() == 0 && std::ranges::count(kHostNouns, noun) != 0))
-    return std::string();
+  const bool reads_it_itself = noun == "login" || noun == "logout" || noun == "forward";
+  if (reads_it_itself || (geteuid() == 0 && std::ranges::count(kHostNouns, noun) != 0)) return std::string();
   MESH_TRY(login, read_saved_login(agent));
   if (!login) return std::string();
   if (wall_now() < login->expires_at) return login->secret;

@@ -10,10 +10,11 @@
 
 namespace mesh::cli {
 
-#define MESH_SAVED_LOGIN_FIELDS(F)          \
-  F(1, std::string, secret, "SecretID", "") \
-  F(2, std::string, user, "User", "")       \
-  F(3, WallTime, expires_at, "ExpirationTime", "")
+#define MESH_SAVED_LOGIN_FIELDS(F)                 \
+  F(1, std::string, secret, "SecretID", "")        \
+  F(2, std::string, user, "User", "")              \
+  F(3, WallTime, expires_at, "ExpirationTime", "") \
+  F(4, MapOf<std::string>, flags, "Flags", "the TLS flags of the login; see saved_address.h", kOmitEmpty)
 struct SavedLogin {
   MESH_MESSAGE(SavedLogin, MESH_SAVED_LOGIN_FIELDS)
 };

@@ -264,6 +264,7 @@ test('unit_agent_server', unit_agent_server)
 unit_cli = executable('unit_cli', 'cli/adopt/adopt_test.cc', 'cli/adopt/capture_test.cc', 'cli/cli_test.cc', 'cli/terminal_test.cc', 'cli/resolver/resolver_test.cc',
   'cli/api/document_reader_test.cc',
   'cli/finding_commands_test.cc',
+  'cli/forward_test.cc',
   'cli/kubernetes_preview_test.cc', 'cli/protect_text_test.cc',
   'cli/spellings_test.cc', 'cli/status_report_test.cc', 'cli/measurement_text_test.cc', 'cli/drain_report_test.cc', 'cli/migration_plan_test.cc', 'cli/nomad/nomad_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [cli, unit_test_dep])

@@ -1,0 +1,132 @@
+#include "cli/forward/forwarded_port.h"
+
+#include <algorithm>
+#include <cstdio>
+
+#include "cli/output.h"
+#include "model/identity/forward_protocol.h"
+#include "net/loop/loop.h"
+#include "net/tls/tls_stream.h"
+
+namespace mesh::cli {
+namespace {
+
+// The destination may learn of a denial before the forwarding host does. This also limits the rate of checks.
+constexpr Duration kExplainCutAfter = milliseconds(500);
+constexpr Duration kExplainCutTimeout = seconds(3);
+constexpr Duration kForwardReportPeriod = seconds(10);  // each message is printed once in it
+constexpr std::size_t kForwardReportsMax = 10;          // per period
+constexpr Duration kForwardDrainStep = seconds(1);
+constexpr Duration kForwardDrainMax = minutes(2);
+
+}  // namespace
+
+ForwardedPort::ForwardedPort(Client& client, ForwardTarget target)
+    : client_(client),
+      target_(std::move(target)),
+      sweep_(client.loop(),
+             [this] { connections_.remove_if([](const Connection& one) { return one.relay->is_over(); }); }),
+      explain_(client.loop(), [this] { explain_cut(); }) {}
+
+Status ForwardedPort::load_token() {
+  MESH_TRY(token, target_.read_token());
+  client_.set_token(std::move(token));
+  return {};
+}
+
+Error ForwardedPort::with_remedy(const Error& failure) const {
+  if (failure.cause == ErrorCause::UnknownToken || failure.cause == ErrorCause::TokenGone)
+    return failure.reworded("{}; {}", failure.message, target_.token_remedy);
+  if (failure.code != Code::NotFound || failure.cause != ErrorCause::None) return failure;
+  return error(
+      Code::Unsupported,
+      "{} is not a forwarding address; use the port that is ports.forward of a host in 'meshctl people list'",
+      client_.agent());
+}
+
+Result<JsonValue> ForwardedPort::check() {
+  MESH_TRY_STATUS(load_token());
+  auto access = client_.get_json(target_.path);
+  return access.ok() ? std::move(access) : with_remedy(access.error());
+}
+
+Result<net::Address> ForwardedPort::listen(std::uint16_t port) {
+  MESH_TRY(listener, net::StreamListener::listen(
+                         client_.loop(), net::Endpoint(net::IpAddress::loopback(), port), {},
+                         [this](std::unique_ptr<net::Stream> stream) { accept(std::move(stream)); }));
+  MESH_TRY(own_user, OwnUser::open(listener->local().address()));
+  own_user_ = std::move(own_user);
+  listener_ = std::move(listener);
+  return listener_->local().address();
+}
+
+void ForwardedPort::accept(std::unique_ptr<net::Stream> stream) {
+  Status admitted = own_user_->admit(*stream);
+  if (admitted.ok() && connections_.size() >= kForwardedConnectionsMax)
+    admitted = error(Code::Overloaded, "rejected a connection, because {} are already open",
+                     kForwardedConnectionsMax);
+  if (admitted.ok()) admitted = load_token();
+  if (!admitted.ok()) {
+    stream->reset();
+    return report(admitted.error().message);
+  }
+  Connection& connection = connections_.emplace_back();
+  ForwardRelay& relay = connection.relay.emplace(
+      std::move(stream), [this](ForwardRelay::End end, const std::string& reason) { on_end(end, reason); });
+  connection.upgrade = client_.begin_upgrade(
+      target_.path, model::kForwardUpgrade,
+      [this, &relay](net::HttpConnection host) {
+        static_cast<net::TlsStream&>(*host.stream).require_close_notify();
+        if (!relay.is_over()) relay.start(std::move(host), client_.timeout());
+      },
+      [this, &relay](const Result<net::HttpResponse>& response) {
+        if (!response.ok()) relay.reject(with_remedy(response.error()).message);
+      });
+}
+
+void ForwardedPort::on_end(ForwardRelay::End end, const std::string& reason) {
+  sweep_.start_after({});
+  if (end == ForwardRelay::End::Rejected)
+    report(fmt::format("cannot connect to {}: {}", target_.name, reason));
+  if (end != ForwardRelay::End::Cut || cut_reason_) return;
+  cut_reason_ = reason;
+  explain_.start_after(kExplainCutAfter);
+}
+
+// A reset carries no reason, so the forwarding host is asked whether access has ended.
+void ForwardedPort::explain_cut() {
+  const auto conclude = [this](const std::string& why) {
+    report(fmt::format("a connection to {} was terminated: {}", target_.name, why));
+    cut_reason_.reset();
+  };
+  if (const Status loaded = load_token(); !loaded.ok()) return conclude(loaded.error().message);
+  explanation_ = client_.begin(net::HttpMethod::Get, target_.path, kExplainCutTimeout,
+                               [this, conclude](const Result<net::HttpResponse>& response) {
+                                 conclude(response.ok() ? *cut_reason_ + "; you still have access"
+                                                        : with_remedy(response.error()).message);
+                               });
+}
+
+void ForwardedPort::report(const std::string& text) {
+  if (const MonoTime now = client_.loop().now(); now >= reported_since_ + kForwardReportPeriod) {
+    reported_.clear();
+    reported_since_ = now;
+  }
+  if (reported_.size() < kForwardReportsMax && reported_.insert(text).second)
+    std::fputs(fmt::format("meshctl: {}\n", printable(text)).c_str(), stderr);
+}
+
+bool ForwardedPort::drain(const bool& interrupted) {
+  net::Loop& loop = client_.loop();
+  const auto has_unsent = [this] {
+    return std::ranges::any_of(connections_, [](const Connection& one) { return one.relay->has_unsent(); });
+  };
+  listener_->pause();  // the port stays bound, so that no other user can take it yet
+  const MonoTime deadline = loop.now() + kForwardDrainMax;
+  while (!loop.run_until([&] { return interrupted || (connections_.empty() && !cut_reason_); },
+                         kForwardDrainStep))
+    if ((!has_unsent() && !cut_reason_) || loop.now() >= deadline) break;
+  return !has_unsent();
+}
+
+}  // namespace mesh::cli
