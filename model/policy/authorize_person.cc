@@ -1,4 +1,6 @@
 // The part of IntentionRules that decides for people.
+#include <algorithm>
+
 #include "model/names.h"
 #include "model/policy/authorize.h"
 
@@ -6,10 +8,13 @@ namespace mesh::model {
 namespace {
 
 // Among a person's groups, a rule that denies wins over one that allows, and that over one that says neither.
-int rank_among_groups(const Decision& decision, const HttpFacts* request) {
+// A rule that cannot reach its permissions, for lack of a request or a token, counts as a denial if one of
+// them is.
+int rank_among_groups(const Decision& decision, bool may_deny_request) {
   if (decision.allowed) return decision.audited() ? 1 : 2;
-  const bool lacks_request = decision.by_request && request == nullptr;
-  return decision.reason == ReasonCode::DeniedByIntention && !lacks_request ? 3 : 0;
+  if (decision.reason != ReasonCode::DeniedByIntention && !decision.token) return 0;
+  if (!decision.by_request) return 4;
+  return may_deny_request ? 3 : 0;
 }
 
 }  // namespace
@@ -45,13 +50,18 @@ Decision IntentionRules::decide_person(std::string_view source, std::string_view
                                        const HttpFacts* request) const {
   if (const auto grants = match_person(grants_, source, destination); !grants.empty())
     return {true, ReasonCode::Connected, grants.front()->id, true};
-  std::optional<Decision> best;
+  Decision best;
+  int best_rank = -1;
   for (const Rule* rule : match_person(rules_, source, destination)) {
     Decision decision = by_rule(*rule, request, IntentionAction::Deny);
-    if (!best || rank_among_groups(decision, request) > rank_among_groups(*best, request))
-      best = std::move(decision);
+    const bool has_denial =
+        std::ranges::count(rule->permissions, IntentionAction::Deny, &CompiledPermission::action) != 0;
+    const int rank = rank_among_groups(decision, has_denial);
+    if (rank <= best_rank) continue;
+    best = std::move(decision);
+    best_rank = rank;
   }
-  return best.value_or(Decision{});
+  return best;
 }
 
 }  // namespace mesh::model

@@ -101,6 +101,11 @@ TEST_CASE("a person's request that no permission matches is denied, unless anoth
   people.rule("group/On call", "db", kAllow);
   EXPECT(people.decide("person/alice", &put).allowed);
   EXPECT(people.decide("person/alice").allowed);
+
+  people.rule("group/dba", "db", kDeny, {{.action = kDeny, .http = {.methods = {"PUT"}}}});
+  EXPECT(people.decide("person/alice", &get).allowed);
+  EXPECT_FALSE(people.decide("person/alice", &put).allowed);
+  EXPECT_FALSE(people.decide("person/alice").allowed);  // a stream of bytes could hide such a request
 }
 
 TEST_CASE("updated rules follow a person's groups") {
