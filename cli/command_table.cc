@@ -46,7 +46,7 @@ void add_yes_flags(std::vector<Command>& commands) {
 
 std::vector<Command> all_commands() {
   std::vector<Command> all;
-  for (auto* list : {cluster_commands, snapshot_commands, backup_commands, migrate_commands, peer_commands, token_commands, join_token_commands, acl_commands, login_commands, forward_commands, host_commands, restart_commands, services_commands, adopt_commands, protect_commands, nomad_commands, kubernetes_commands, capture_commands, egress_commands, nodes_commands, members_commands, health_commands, drain_commands, maint_commands, kv_commands, kv_transfer_commands, lock_commands, sessions_commands, intentions_commands,
+  for (auto* list : {cluster_commands, snapshot_commands, backup_commands, migrate_commands, peer_commands, token_commands, join_token_commands, acl_commands, people_commands, login_commands, forward_commands, host_commands, restart_commands, services_commands, adopt_commands, protect_commands, nomad_commands, kubernetes_commands, capture_commands, egress_commands, nodes_commands, members_commands, health_commands, drain_commands, maint_commands, kv_commands, kv_transfer_commands, lock_commands, sessions_commands, intentions_commands,
                      apply_commands, api_commands, api_usage_commands, config_commands, history_commands, rollout_commands, watch_commands, routes_commands, canary_commands, connections_commands, top_commands, traffic_commands, flow_commands, tap_commands, logs_commands, status_commands, overview_commands,
                      ca_commands, certificates_commands, https_commands, keyring_commands, workload_commands, dns_commands, problems_commands, doctor_commands, validate_commands, reload_commands, version_commands, completion_commands}) {
     auto part = list();
@@ -81,7 +81,7 @@ const Program& meshctl() {
       .commands = all_commands(),
       .topics = help_topics(),
       .first_commands = first_commands(),
-      .listing_nouns = {"services", "intentions", "sessions", "certificates"},
+      .listing_nouns = {"services", "intentions", "sessions", "certificates", "people"},
       .equivalents = consul_equivalents()};
   return program;
 }

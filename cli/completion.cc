@@ -183,7 +183,10 @@ class Completer {
       if (const std::string folder = only_folder(); !folder.empty()) offer_keys(folder);
     } else if (argument == "SHELL") {
       for (const std::string_view shell : kCompletionShells) offer_value(shell);
-    } else if (argument == "NODE" || argument == "SERVER" || path == "cluster replace") {
+    } else if ((path == "people remove" || path == "people logout") && argument == "NAME") {
+      offer_people();
+    } else if (argument == "NODE" || (path.starts_with("people ") && argument == "HOST") ||
+               argument == "SERVER" || path == "cluster replace") {
       offer_nodes();
     } else if (path.starts_with("config ") && argument == "KIND") {
       for (const std::string& kind : model::config_kinds()) offer_value(kind);
@@ -195,9 +198,12 @@ class Completer {
 
   bool offer_services() { return offer_from_agent("/v1/catalog/services?registered&stale", {}); }
   void offer_nodes() { offer_from_agent("/v1/catalog/nodes?stale", "Node"); }
+  void offer_people() { offer_from_agent("/v1/mesh/people?stale", "Name", "Principals"); }
 
-  // Services, and node/NAME for the processes of no service.
+  // Services, node/NAME for the processes of no service, and people and groups once their prefix is begun.
   void offer_callers() {
+    const std::string_view typed = std::string_view(current_).substr(value_prefix_.size());
+    if (typed.starts_with('p') || typed.starts_with('g')) offer_people();
     const std::string nodes = value_prefix_ + "node/";
     if (!current_.starts_with(nodes)) {
       if (!offer_services()) return;
@@ -218,9 +224,9 @@ class Completer {
     return offered_.size() == 1 && offered_.begin()->first.ends_with('/') ? offered_.begin()->first : "";
   }
 
-  // Offers the keys of an object, or the items of a list, or `field` of each item. False if the request
-  // fails.
-  bool offer_from_agent(const std::string& path, std::string_view field) {
+  // Offers the keys of an object, or the items of a list, or `field` of each item. `list` selects a member
+  // of the response. False if the request fails.
+  bool offer_from_agent(const std::string& path, std::string_view field, std::string_view list = {}) {
     Parsed parsed;
     for (const char* name :
          {"address", "secret-file", "dc", "ca-file", "client-cert", "client-key", "tls-server-name"})
@@ -229,8 +235,9 @@ class Completer {
     Invocation run(std::move(parsed));
     const Result<JsonValue> response = run.get_json(path);
     if (!response.ok()) return false;
-    for (const auto& member : response->members()) offer_value(member.first);
-    for (const JsonValue& item : response->items()) {
+    const JsonValue& values = list.empty() ? *response : response->at(list);
+    for (const auto& member : values.members()) offer_value(member.first);
+    for (const JsonValue& item : values.items()) {
       if (field.empty()) {
         offer_value(item.string().value_or(""));
       } else {

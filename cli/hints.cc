@@ -75,6 +75,7 @@ std::string unknown_service_warning(Client& client, const model::RuleSource& ser
 
 std::string unknown_endpoint_warning(Client& client, const model::RuleSource& endpoint) {
   if (endpoint.name.empty() || endpoint.name.ends_with('*') || !endpoint.sameness_group.empty()) return {};
+  if (model::is_principal_source(endpoint.name)) return {};
   if (!model::is_node_source(endpoint.name)) return unknown_service_warning(client, endpoint);
   if (endpoint.is_qualified()) return {};
   return unknown_node_warning(client, endpoint.name.substr(model::kNodeSourcePrefix.size()));
@@ -82,6 +83,7 @@ std::string unknown_endpoint_warning(Client& client, const model::RuleSource& en
 
 // A rule compares whole names, so it never matches a mesh name, a port or an address.
 std::string rule_endpoint_warning(Client& client, std::string_view text) {
+  if (model::is_principal_source(text)) return {};  // the servers reject an unknown person
   const auto endpoint = model::RuleSource::parse(text);
   const std::size_t end = endpoint.name.find_first_of(".:");
   if (end == std::string_view::npos || model::is_node_source(endpoint.name))

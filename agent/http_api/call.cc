@@ -10,6 +10,7 @@
 #include "base/text/time_text.h"
 #include "base/text/utf8.h"
 #include "model/acl/permit.h"
+#include "model/policy/people_list.h"
 #include "model/rpc/txn.h"
 #include "model/rpc/entry_level.h"
 #include "model/rpc/protocol.h"
@@ -254,10 +255,7 @@ Status check_people_level(const model::Catalog& catalog, const model::Command& c
                       (command.grant_put() && model::is_principal_source(command.grant_put()->grant.source)) ||
                       (command.intention_upsert() && for_person(*command.intention_upsert())) ||
                       (command.intention_batch() && std::ranges::any_of(command.intention_batch()->writes, for_person));
-  if (!needed || cluster_supports(catalog.cluster(), model::kPeopleLevel)) return {};
-  if (catalog.cluster() == nullptr) return error(Code::Unavailable, "this agent has not received the catalog yet");
-  return error(Code::Unsupported, "people and groups need command level {}, but the cluster uses {}; upgrade every server",
-               model::kPeopleLevel, catalog.cluster()->level);
+  return needed ? model::check_people_supported(catalog) : Status();
 }
 
 }  // namespace

@@ -10,6 +10,7 @@
 #include "cli/commands/policy.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "cli/people/people_client.h"
 #include "model/acl/acl.h"
 #include "model/acl/token_secrets.h"
 #include "model/names.h"
@@ -48,7 +49,8 @@ Result<JsonValue> write_acl(Invocation& run, AclKind kind, const AclObject& obje
   out.key("ExpirationTTL");
   out.string(life);
   out.end_object();
-  const std::string path = fmt::format("/v1/acl/{}{}{}", enum_text(kind), object.id.empty() ? "" : "/", object.id) + redact_query(kind);
+  const std::string path = run.has("person") ? "/v1/mesh/person-token?name=" + url_escape(run.flag("person"))
+                                             : fmt::format("/v1/acl/{}{}{}", enum_text(kind), object.id.empty() ? "" : "/", object.id) + redact_query(kind);
   MESH_TRY(client, run.client());
   MESH_TRY(answer, object.id.empty() ? client->call(net::HttpMethod::Put, path, body) : put_if_unchanged(*client, path, object.modify_index, body));
   if (answer.body.starts_with("false"))
@@ -142,7 +144,15 @@ Status delete_acl(Invocation& run) {
 Status create_acl_token(Invocation& run) {
   AclObject token;
   take_rights(run, token);
-  MESH_TRY(made, write_acl(run, AclKind::Token, token, run.flag("life")));
+  MESH_TRY_STATUS(reject_empty_flag(run, "person"));
+  MESH_TRY(client, run.client());
+  const auto written = write_acl(run, AclKind::Token, token, run.flag("life"));
+  if (!written.ok()) return run.has("person") ? people_request_error(*client, written.error()) : written.error();
+  const JsonValue& made = *written;
+  if (run.has("person") && !run.json()) {
+    const WallTime expiry = parse_time(cell(made, "ExpirationTime")).value_or(WallTime());
+    run.print(fmt::format("person    {}\nexpires   {}\n", model::fold_name(model::principal_name(run.flag("person"))), format_time(std::chrono::floor<seconds>(expiry))));
+  }
   const auto setting = run.get_json(kAclSecretsPath);  // older agents lack it
   const bool readable = setting.ok() && cell(*setting, "Secrets") == enum_text(model::SecretStorage::Readable);
   run.show(made, fmt::format("accessor  {}\nsecret    {}\n{}\n", cell(made, "AccessorID"), cell(made, "SecretID"),
@@ -261,8 +271,11 @@ std::vector<Command> acl_token_commands() {
   const Flag role{.name = "role", .value = "NAME", .help = "attach this role; repeatable", .repeated = true};
   return {{.path = "acl token create",
            .summary = "Create an ACL token and print its secret once",
-           .flags = rights_flags({role, {.name = "life", .value = "TIME", .help = "token lifetime (default: unlimited)"}}),
+           .flags = rights_flags({role,
+                                  {.name = "person", .value = "NAME", .help = "identify the holder as person/NAME in 'meshctl forward'; needs no policy"},
+                                  {.name = "life", .value = "TIME", .help = "token lifetime (default: unlimited, or 8h with --person)"}}),
            .examples = {{"meshctl acl token create --service web --description 'web, by Ansible'", "create a token for an application that registers itself"},
+                        {"meshctl acl token create --person dave --life 24h", "identify a person without single sign-on"},
                         {"meshctl acl token create --policy global-management", "replace a lost management token (as root on a server)"}},
            .run = create_acl_token},
           {.path = "acl token list", .summary = "List ACL tokens, without their secrets", .examples = {{"meshctl acl token list", "list the tokens with their policies, roles and identities"}}, .run = list_acl<AclKind::Token>},

@@ -16,6 +16,7 @@
 #include "model/routing/entry_json.h"
 #include "model/routing/route_chain.h"
 #include "model/plan/route_warnings.h"
+#include "cli/people/rule_notes.h"
 #include "cli/policy/intention_notes.h"
 #include "cli/policy/intention_writer.h"
 #include "cli/policy/unenforced_changes.h"
@@ -118,6 +119,7 @@ class Applying {
     MESH_TRY(intentions, no_rules ? std::vector<model::Intention>() : present_intentions(client_));
     MESH_TRY_STATUS(check_plain_allows(file, intentions));
     MESH_TRY(rules, prepared_rules(file.intentions, intentions));
+    MESH_TRY_STATUS(check_people_known(client_, rules));
     Plan planned{std::move(after), std::move(changes), intentions, to_write(std::move(rules), intentions), omitted_rules(file, intentions, prefix), present.catalog, std::move(indexes)};
     if (present.is_local) MESH_TRY_STATUS(collect_denials(file, planned));  // only a sibling knows what it permits
     return planned;
@@ -232,6 +234,7 @@ class Applying {
     Status written = is_preview() ? Status() : writer.write(changed, deleted);
     for (std::size_t i = 0; i < rules.size(); ++i)
       if (written.ok() || writer.is_done(rules[i])) tell(pair_name(rules[i]), changes[i], effects(changes[i], rules[i], after));
+    if (written.ok()) show_people_in_rules(run_, changed);
     for (const model::Intention& one : deleted) {
       if (!written.ok() && !writer.is_done(one)) continue;
       const model::PolicyChange change = deletion_of(one);

@@ -26,6 +26,7 @@ class Client;
 [[nodiscard]] std::vector<Command> join_token_commands();  // token list, token revoke
 [[nodiscard]] Command wait_command();
 [[nodiscard]] std::vector<Command> acl_commands();
+[[nodiscard]] std::vector<Command> people_commands();
 [[nodiscard]] std::vector<Command> login_commands();    // and logout
 [[nodiscard]] std::vector<Command> forward_commands();
 [[nodiscard]] std::vector<Command> host_commands();     // join, leave

@@ -11,6 +11,7 @@
 #include "cli/hints.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "cli/people/rule_notes.h"
 #include "cli/terminal.h"
 #include "model/acl/acl.h"
 #include "model/names.h"
@@ -188,6 +189,10 @@ Status roll_back(Invocation& run) {
   const std::string text = changes_text(history);
   const char* unchanged = terminal().interactive ? "nothing to change: the object is already in that state\n" : "nothing to change\n";
   run.show(history, text.empty() ? unchanged : text);
+  std::vector<model::Intention> restored;  // a name may have passed to another person since
+  for (const JsonValue& entry : history.at("Entries").items())
+    if (auto rule = from_json<model::Intention>(entry.at("After")); rule.ok() && cell(entry, "Kind") == "intention") restored.push_back(std::move(*rule));
+  show_people_in_rules(run, restored);
   return {};
 }
 

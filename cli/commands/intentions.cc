@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/schema/message_json.h"
+#include "base/text/shell.h"
 #include "base/text/time_text.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/policy.h"
@@ -12,7 +13,9 @@
 #include "cli/hints.h"
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "cli/people/rule_notes.h"
 #include "model/policy/grant.h"
+#include "model/policy/principal.h"
 #include "model/policy/rule_source.h"
 #include "model/names.h"
 
@@ -22,6 +25,9 @@ namespace {
 std::string pair_query(const Invocation& run) {
   return fmt::format("source={}&destination={}", url_escape(run.argument(0)), url_escape(run.argument(1)));
 }
+
+// For a command that the user may copy. A group's name can contain spaces.
+std::string source_word(const Invocation& run) { return model::is_principal_source(run.argument(0)) ? shell_word(run.argument(0)) : run.argument(0); }
 
 Result<std::vector<model::Grant>> grants_from(Client& client) {
   MESH_TRY(answer, client.get_json("/v1/mesh/grants"));
@@ -114,9 +120,9 @@ Status check_replaces(const Invocation& run, const model::Intention* present, co
   const bool loses = (!present->permissions.empty() && present->permissions != wanted.permissions) || (present->jwt && present->jwt != wanted.jwt);
   if (!loses) return {};
   return error(Code::Conflict, "{0} -> {1} already has HTTP permissions or a JWT requirement, which this "
-                               "command would remove; see 'meshctl intentions show {0} {1}'. Specify the "
+                               "command would remove; see 'meshctl intentions show {2} {1}'. Specify the "
                                "complete intention with --replace, or use 'meshctl apply' to combine several "
-                               "permissions", run.argument(0), run.argument(1));
+                               "permissions", run.argument(0), run.argument(1), source_word(run));
 }
 
 // A rule may precede its peering, so an unknown peer is only a warning.
@@ -143,6 +149,9 @@ Status set(Invocation& run, std::string_view action) {
   if (run.has("jwt")) MESH_TRY_STATUS(add_tokens(rule, run));
   if (run.argument(0) == model::kAnyNode) rule.emplace_back("AllNodes", true);
   MESH_TRY_STATUS(check_peers_of_pair(run, *client));
+  const model::Intention named{.source = run.argument(0), .destination = run.argument(1),
+                               .action = action == "deny" ? model::IntentionAction::Deny : model::IntentionAction::Allow};
+  MESH_TRY_STATUS(check_people_known(*client, {&named, 1}));
   const auto written_over = [&run, &rule](const model::Intention* present) -> Result<std::string> {
     JsonMembers fields = rule;
     fields.emplace_back("Description", run.flag("description", present == nullptr ? "" : present->description));
@@ -160,7 +169,9 @@ Status set(Invocation& run, std::string_view action) {
   rule_name_warnings(*client, {run.argument(0), run.argument(1)}).print();
   warn_of_unenforced_changes(run);
   run.show(JsonValue(true), fmt::format("{} -> {}: {}{}{}\n", run.argument(0), run.argument(1), action, run.has("jwt") ? " with a token" : "",
-                                        requests ? " matching requests; the default action applies to the rest" : ""));
+                                        !requests ? "" : model::is_principal_source(named.source) ? " matching requests; this rule allows no others"
+                                                                                                  : " matching requests; the default action applies to the rest"));
+  show_people_in_rules(run, {&named, 1});
   return {};
 }
 
@@ -172,11 +183,14 @@ Status grant(Invocation& run) {
   if (run.has("path") || run.has("method") || run.has("jwt")) return error(Code::Invalid, "--for temporarily allows all traffic and cannot be combined with --path, --method or --jwt");
   MESH_TRY(client, run.client());
   MESH_TRY_STATUS(check_peers_of_pair(run, *client));
+  const model::Intention named{.source = run.argument(0), .destination = run.argument(1), .action = model::IntentionAction::Allow};
+  MESH_TRY_STATUS(check_people_known(*client, {&named, 1}));
   const JsonValue body(JsonMembers{{"For", JsonValue(life)}, {"Why", JsonValue(run.flag("why"))}});
   MESH_TRY(answer, client->call(net::HttpMethod::Put, "/v1/mesh/grants?" + pair_query(run), json_text(body)));
   rule_name_warnings(*client, {run.argument(0), run.argument(1)}).print();
   warn_of_unenforced_changes(run);
   run.show(JsonValue(true), fmt::format("{} -> {}: allowed for {}, then intentions apply again\n", run.argument(0), run.argument(1), life));
+  show_people_in_rules(run, {&named, 1});
   return {};
 }
 
@@ -247,14 +261,15 @@ Status check(Invocation& run) {
   const std::string rule = cell(decision, "Rule");
   const bool depends = decision.find("DependsOnRequest") != nullptr;
   const std::string_view word = depends ? "depends on the request" : !yes ? "denied" : decision.find("Audited") == nullptr ? "allowed" : "allowed in audit mode; it would be denied";
-  run.show(decision, fmt::format("{} -> {}: {} ({})\n", run.argument(0), run.argument(1), word, rule.empty() ? "the default" : "rule " + rule));
-  if (depends && !run.json()) run.print(fmt::format("to check a request, run 'meshctl explain {} {} METHOD PATH'\n", run.argument(0), run.argument(1)));
+  const std::string fallback = model::is_principal_source(run.argument(0)) ? "no rule matches; * and the default do not apply to people" : "the default";
+  run.show(decision, fmt::format("{} -> {}: {} ({})\n", run.argument(0), run.argument(1), word, rule.empty() ? fallback : "rule " + rule));
+  if (depends && !run.json()) run.print(fmt::format("to check a request, run 'meshctl explain {} {} METHOD PATH'\n", source_word(run), run.argument(1)));
   run.set_exit(yes ? Exit::Ok : Exit::Denied);
   return {};
 }
 
 std::vector<Argument> pair_arguments() {
-  return {{.name = "SOURCE", .help = "calling service, * for any service, peer/PEER/SERVICE, or node/NAME or node/* for other processes"},
+  return {{.name = "SOURCE", .help = "calling service, * for any service, peer/PEER/SERVICE, node/NAME or node/* for other processes, or person/NAME, person/* or group/NAME"},
           {.name = "DESTINATION", .help = "destination service, or * for any service"}};
 }
 
@@ -290,7 +305,8 @@ std::vector<Command> rule_commands() {
            .examples = {{"meshctl intentions allow web db", "allow web to call db"},
                         {"meshctl intentions allow web api --method GET --path /v1/public/ --path /docs/", "allow only these requests"},
                         {"meshctl intentions allow web api --jwt okta --claim roles=admin", "require a JWT with this claim"},
-                        {"meshctl intentions allow web db --for 30m --why 'incident 42'", "grant access for 30 minutes"}},
+                        {"meshctl intentions allow web db --for 30m --why 'incident 42'", "grant access for 30 minutes"},
+                        {"meshctl intentions allow person/alice@example.com db --for 1h --why 'ticket 7'", "let a person use 'meshctl forward db'"}},
            .run = allow},
           {.path = "intentions audit",
            .summary = "Allow traffic, but log and count it as a would-be denial",

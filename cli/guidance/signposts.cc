@@ -29,7 +29,7 @@ std::vector<Topic> help_topics() {
                      "in a file for 'meshctl apply', or change one with 'meshctl config edit'."},
           {.name = "access",
            .summary = "Allow or deny calls, block egress, manage API tokens, sign in",
-           .nouns = {"protect", "intentions", "egress", "acl", "login", "logout", "forward"},
+           .nouns = {"protect", "intentions", "egress", "acl", "people", "login", "logout", "forward"},
            .advice = "Intentions control calls between services. ACLs control the use of meshctl,\n"
                      "the HTTP API and the web UI."},
           {.name = "encryption",

@@ -11,6 +11,15 @@ MESH_MESSAGE_TABLE(ListedLogin, MESH_LISTED_LOGIN_FIELDS)
 MESH_MESSAGE_TABLE(ListedPrincipal, MESH_LISTED_PRINCIPAL_FIELDS)
 MESH_MESSAGE_TABLE(PeopleList, MESH_PEOPLE_LIST_FIELDS)
 
+Status check_people_supported(const Catalog& catalog) {
+  if (cluster_supports(catalog.cluster(), kPeopleLevel)) return {};
+  if (catalog.cluster() == nullptr)
+    return error(Code::Unavailable, "this agent has not received the catalog yet");
+  return error(Code::Unsupported,
+               "people and groups need command level {}, but the cluster uses {}; upgrade every server",
+               kPeopleLevel, catalog.cluster()->level);
+}
+
 std::string principal_name(std::string_view text) {
   return std::string(is_principal_source(text) ? "" : kPersonPrefix).append(text);
 }

@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 
+#include "base/result.h"
 #include "base/schema/message.h"
 #include "base/time.h"
 
@@ -39,6 +40,8 @@ struct PeopleList {
   MESH_MESSAGE(PeopleList, MESH_PEOPLE_LIST_FIELDS)
 };
 
+// Unsupported until the servers use the command level of people.
+[[nodiscard]] Status check_people_supported(const Catalog& catalog);
 // Adds person/ to a name that has neither prefix.
 [[nodiscard]] std::string principal_name(std::string_view text);
 // Of every principal, or of the one with this name. `now` is by the servers' clock.

@@ -27,6 +27,7 @@ Result<std::string> chosen_issuer(const model::Catalog& catalog, const std::stri
 }
 
 Result<model::Command> principal_command(const Call& call) {
+  MESH_TRY_STATUS(model::check_people_supported(call.view().catalog));
   MESH_TRY(body, call.body_as<model::Principal>());
   MESH_TRY(issuer, chosen_issuer(call.view().catalog, body.issuer));
   const model::Principal wanted{
@@ -50,6 +51,7 @@ void set_forwarding(std::unique_ptr<Call> call, bool enabled) {
 
 Status handlers::people_list(Reading& reading) {
   const model::Catalog& catalog = reading.catalog();
+  MESH_TRY_STATUS(model::check_people_supported(catalog));
   const std::string_view name = reading.target().query.get("name").value_or("");
   if (!reading.newer(catalog.acl_index()) || reading.defer(name.empty() ? catalog.principals().size() : 1))
     return {};
