@@ -102,6 +102,7 @@
   READ(Policy, Rows, Get, "/v1/mesh/grants", grants_list, "")                                                          \
   ACT(Named, Put, "/v1/mesh/grants", grant_make, "source destination")                                                 \
   ACT(Named, Delete, "/v1/mesh/grants", grant_end, "source destination")                                               \
+  READ(Shared, Named, Get, "/v1/mesh/person-warnings", person_warnings, "destination")                                 \
   ACT(PeeringWrite, Post, "/v1/peering/token", peering_token, "")                                                      \
   ACT(PeeringWrite, Post, "/v1/peering/establish", peering_establish, "")                                              \
   READ(Policy, PeeringRead, Get, "/v1/peering/:name", peering_show, "")                                                \

@@ -478,7 +478,9 @@ void OutboundConnection::try_local(const MeshEndpoint& endpoint) {
   if (instance->unproven && tries_->attempts.relies_on_checks()) return attempt_failed(unproven_instance());
   if (auto full = take_inbound_slot(*instance)) return attempt_failed(std::move(*full));
   ClientIp client;
-  if (instance->client_ip)
+  if (source_.is_person())
+    client = person_client(source_);
+  else if (instance->client_ip)
     client = from_elsewhere() ? connected_client(client_->remote()) : local_client(*worker_.snapshot(), client_->remote(), container_ip_);
   tries_->connect = std::make_unique<ProgramDial>(
       worker_, *instance, *port.address, tries_->waits ? tries_->deadline : kNever,
