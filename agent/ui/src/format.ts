@@ -140,6 +140,9 @@ export function matchText(match: HttpMatch = {}): string {
     .trim();
 }
 
+/** True for person/NAME, person/* and group/NAME. */
+export const isPerson = (name: string) => /^(person|group)\//.test(name);
+
 /** Splits "peer/west/web". Undefined for a local name. */
 export function remoteName(text: string) {
   const [, peer, name] = /^peer\/([^/]+)\/(.+)$/.exec(text) ?? [];

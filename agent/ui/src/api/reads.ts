@@ -1,6 +1,6 @@
 // Queries that several screens share.
 import { useMemo } from "preact/hooks";
-import { isActive, isListener, remoteName } from "../format";
+import { isActive, isListener, isPerson, remoteName } from "../format";
 import { useStore } from "../store";
 import { ApiError, site, url, type Params } from "./client";
 import { LINK_PROBLEMS, link } from "./live";
@@ -134,9 +134,9 @@ export const useCertificates = () =>
 /** A node that runs `source`, preferably this agent's. Undefined while loading. */
 export function useNodeOf(source: string): string | undefined {
   const isNode = source.startsWith("node/");
-  const isRemote = !!remoteName(source);
-  const { data, error } = useInstances(!isNode && !isRemote && source);
-  if (isRemote) return site.Node;
+  const hasNoNode = !!remoteName(source) || isPerson(source);
+  const { data, error } = useInstances(!isNode && !hasNoNode && source);
+  if (hasNoNode) return site.Node;
   if (isNode) return source.slice("node/".length);
   if (source && !data && !error) return undefined;
   const alive = data?.filter((each) =>

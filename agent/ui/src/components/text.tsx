@@ -1,7 +1,7 @@
 // Inline values: states, names, times and diffs.
 import type { ComponentChildren } from "preact";
 import type { Counts, Pair } from "../api/types";
-import { NONE, count, plural, remoteName, span } from "../format";
+import { NONE, count, isPerson, plural, remoteName, span } from "../format";
 import { href } from "../router";
 import { clock, useStore } from "../store";
 import { Icon } from "./icon";
@@ -65,8 +65,14 @@ export const NodeLink = ({ name }: { name: string }) => <a href={href("nodes", {
 /** False for wildcards, sameness groups and placeholders such as "(hidden)". */
 export const isConcrete = (name: string) => /^[^(*]+$/.test(name) && !name.startsWith("sameness-group/");
 
-/** Links to a local or imported service, or to the node of a caller named node/NAME. */
+/** Links to a local or imported service, or to the node of a caller named node/NAME. People have no page. */
 export function ServiceLink({ name }: { name: string }) {
+  if (isPerson(name))
+    return (
+      <span>
+        <Icon name="person" /> {name}
+      </span>
+    );
   if (!isConcrete(name)) return <span>{name === "*" ? "* (all services)" : name || "(unknown)"}</span>;
   const remote = remoteName(name);
   if (remote) {

@@ -11,10 +11,11 @@ import { dialog } from "../components/dialog";
 import { Icon } from "../components/icon";
 import { Loaded, Notice } from "../components/layout";
 import { Ago, toneOf, type Tone } from "../components/text";
-import { callsOf, currentErrorsOf, errorsOf, percent } from "../format";
+import { callsOf, currentErrorsOf, errorsOf, isPerson, percent } from "../format";
 import { href } from "../router";
 import { useStore } from "../store";
 import { Findings } from "./findings";
+import { GrantDialog } from "./grant";
 import { IntentionDialog } from "./intentions";
 import { HIGH_ERROR_RATE, errorTone } from "./rates";
 
@@ -156,11 +157,19 @@ export function Explanation({ call, node: chosen }: { call: Call; node?: string 
                 <WriteButton
                   kind="primary"
                   needs={`intention:write:${call.destination}`}
-                  onClick={() => dialog.set(<IntentionDialog {...call} action="allow" />)}
+                  onClick={() =>
+                    dialog.set(
+                      isPerson(call.source) ? (
+                        <GrantDialog {...call} />
+                      ) : (
+                        <IntentionDialog {...call} action="allow" />
+                      ),
+                    )
+                  }
                 >
                   Allow…
                 </WriteButton>
-              ) : (
+              ) : isPerson(call.source) ? null : (
                 <WriteButton
                   kind={tone === "good" ? undefined : "primary"}
                   needs={`tap:read:${node ?? Node}`}
@@ -180,6 +189,7 @@ export function Explanation({ call, node: chosen }: { call: Call; node?: string 
             <Notice tone="neutral">
               {!probe.data &&
                 !errors.length &&
+                !isPerson(call.source) &&
                 (tone === "bad" || tone === "warn") &&
                 "These steps check only the configuration and the catalog. A probe also tries to connect."}
             </Notice>

@@ -4,7 +4,7 @@ import { aboutService } from "../api/problems";
 import type { Counts, Problem, Summary } from "../api/types";
 import { Icon, type IconName } from "../components/icon";
 import { pairText, toneOf, type Tone } from "../components/text";
-import { plural, remoteName, sameName } from "../format";
+import { isPerson, plural, remoteName, sameName } from "../format";
 import { serviceState } from "./catalog";
 import type { Link, Point } from "./graph-columns";
 import {
@@ -71,6 +71,7 @@ function describeNode(name: string, { summary, problems, groups }: Props): [Tone
       counts.Status ? healthText(counts, state, problems) : "no health data",
     ];
   }
+  if (isPerson(name)) return ["neutral", "person", name === "person/*" ? "names hidden by ACLs" : "person"];
   if (remoteName(name)) return ["neutral", "peers", "in another cluster"];
   return ["neutral", "nodes", name.startsWith("node/") ? "host processes" : "no health data"];
 }
@@ -233,9 +234,9 @@ export function GraphCanvas(props: Props) {
           ? "on-path"
           : "";
     const isGroup = name.startsWith(GROUP_PREFIX);
-    const hasIcon = !dense || isGroup || tone === "bad" || tone === "warn";
+    const hasIcon = !dense || isGroup || isPerson(name) || tone === "bad" || tone === "warn";
     const label = shorten(
-      isGroup ? name.slice(GROUP_PREFIX.length) : name,
+      isGroup ? name.slice(GROUP_PREFIX.length) : name.replace(/^person\/(?!\*)/, ""),
       layout.nameLength - (dense && hasIcon ? 3 : 0),
     );
     return (

@@ -7,7 +7,7 @@ import { useDraftGuard } from "../components/draft";
 import { Empty, Loaded, Notice } from "../components/layout";
 import { Table, type Column } from "../components/table";
 import { Ago, ServiceLink, Status } from "../components/text";
-import { matchText, sameName, search } from "../format";
+import { isPerson, matchText, sameName, search } from "../format";
 import { href, useParams } from "../router";
 import { RuleProtection, protectionText } from "./protection-state";
 import { Review, ReviewButtons, ReviewDialog, useReview } from "./review";
@@ -83,7 +83,7 @@ export function IntentionDialog(props: {
         <Field
           label="Source"
           suggest="services"
-          placeholder="Service, node/NAME, peer/PEER/SERVICE or *"
+          placeholder="Service, node/NAME, person/NAME, group/NAME, peer/PEER/SERVICE or *"
           readOnly={!!props.source}
           value={source}
           onChange={setSource}
@@ -112,7 +112,9 @@ export function IntentionDialog(props: {
           }}
         />
         <span class="muted">
-          {added.length ? "Requests that match no rule get the default action." : ACTION_HELP[action]}
+          {added.length
+            ? `Requests that match no rule ${isPerson(source) ? "are denied" : "get the default action"}.`
+            : ACTION_HELP[action]}
         </span>
       </div>
       {canScope && (

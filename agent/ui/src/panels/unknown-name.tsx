@@ -31,7 +31,7 @@ function nearestName(name: string, names: string[]): string | undefined {
   return nearest;
 }
 
-/** Ignores wildcards and names with a prefix, such as node/ and peer/. */
+/** Ignores wildcards and names with a prefix, such as node/, person/ and peer/. */
 export function UnknownName({ name, onChange }: { name: string; onChange?: (name: string) => void }) {
   const { data } = useSummary("services");
   const names = data?.Services.map((row) => row.Name) ?? [];

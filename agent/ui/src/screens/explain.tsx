@@ -42,7 +42,7 @@ export function ExplainScreen() {
             label: "Source",
             suggest: "services",
             required: true,
-            placeholder: "Service or node/NAME",
+            placeholder: "Service, node/NAME or person/NAME",
           },
           destination: { label: "Destination", suggest: "services", required: true, placeholder: "Service" },
           method: {

@@ -1,19 +1,17 @@
-import { useState } from "preact/hooks";
 import { json, url } from "../api/client";
 import { POLICY, useFlows, useOperator, useReplica } from "../api/reads";
 import type { CallerRecord, Grant, Intention } from "../api/types";
-import { Choice, Field, Filter, ParamForm, Tabs, WriteButton } from "../components/controls";
+import { Choice, Filter, ParamForm, Tabs, WriteButton } from "../components/controls";
 import { FormDialog, dialog } from "../components/dialog";
-import { useDraftGuard } from "../components/draft";
 import { Card, Empty, Loaded, Notice, Page } from "../components/layout";
 import { Table } from "../components/table";
 import { Ago, Status } from "../components/text";
 import { matchText, meshctl } from "../format";
 import { FlowTable, verdictOf } from "../panels/flows";
+import { GrantDialog } from "../panels/grant";
 import { IntentionDialog, IntentionTable, endpointColumns, ruleText } from "../panels/intentions";
 import { RecordNotices, hasGaps } from "../panels/record";
 import { ReviewDialog, YamlDialog } from "../panels/review";
-import { UnknownName } from "../panels/unknown-name";
 import { useParams } from "../router";
 import { clock, useStore } from "../store";
 
@@ -95,41 +93,6 @@ function Audits() {
         )}
       </Loaded>
     </Card>
-  );
-}
-
-function GrantDialog() {
-  const [source, setSource] = useState("");
-  const [destination, setDestination] = useState("");
-  const [lifetime, setLifetime] = useState("1h");
-  const [reason, setReason] = useState("");
-  useDraftGuard(!!(source || destination || reason));
-  return (
-    <FormDialog
-      title="Grant temporary access"
-      submit="Grant access"
-      action={() =>
-        json(url("mesh/grants", { source, destination }), {
-          method: "PUT",
-          body: { For: lifetime, Why: reason },
-        })
-      }
-    >
-      <div class="fields">
-        <Field label="Source" required suggest="services" value={source} onChange={setSource} />
-        <Field
-          label="Destination"
-          required
-          suggest="services"
-          value={destination}
-          onChange={setDestination}
-        />
-        <Field label="Duration" required value={lifetime} onChange={setLifetime} />
-      </div>
-      <UnknownName name={source} onChange={setSource} />
-      <UnknownName name={destination} onChange={setDestination} />
-      <Field label="Reason" required value={reason} onChange={setReason} />
-    </FormDialog>
   );
 }
 

@@ -19,7 +19,7 @@ import { dialog } from "../components/dialog";
 import { Card, Empty, Loaded, Loading, Notice, Page } from "../components/layout";
 import { Table, type Column } from "../components/table";
 import { ServiceLink, Status, Tags, isConcrete, pairText } from "../components/text";
-import { NONE, meshctl, plural, sameName, search, worst } from "../format";
+import { NONE, isPerson, meshctl, plural, sameName, search, worst } from "../format";
 import { Breakdown } from "../panels/breakdown";
 import {
   FailingChecks,
@@ -231,8 +231,8 @@ function ServiceSummary({ name, instances, gateway }: SummaryProps) {
 
 /** Callers' agents measure the overhead, so the default is a node of the busiest caller. */
 function ServiceOverhead({ name }: { name: string }) {
-  const caller = useTraffic({ since: "1h", destination: name }).data?.Pairs.find((pair) =>
-    isConcrete(pair.Source),
+  const caller = useTraffic({ since: "1h", destination: name }).data?.Pairs.find(
+    (pair) => isConcrete(pair.Source) && !isPerson(pair.Source),
   );
   const fallback = useNodeOf(caller?.Source ?? name);
   const { node = fallback } = useParams();
