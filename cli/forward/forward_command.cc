@@ -32,7 +32,7 @@ Result<std::string> forward_path(std::string_view name) {
   const std::size_t colon = name.find(':');
   if (name.empty() || colon == 0 || name.ends_with(':'))
     return error(Code::Invalid, "'{}' is not SERVICE or SERVICE:PORT", printable(name));
-  const std::string path = std::string(model::kForwardPath) + url_escape(name.substr(0, colon));
+  const std::string path = std::string(model::kForwardRoutePath) + url_escape(name.substr(0, colon));
   if (colon == name.npos) return path;
   return fmt::format("{}?{}={}", path, model::kForwardPortParameter, url_escape(name.substr(colon + 1)));
 }

@@ -13,7 +13,7 @@
 namespace mesh::model {
 
 // The service's name follows. The request is a GET over HTTP/1.1.
-inline constexpr std::string_view kForwardPath = "/v1/mesh/forward/";
+inline constexpr std::string_view kForwardRoutePath = "/v1/mesh/forward/";
 // A port's name or declared number. The default is the port "main", or else the lowest.
 inline constexpr std::string_view kForwardPortParameter = "port";
 inline constexpr std::string_view kForwardUpgrade = "mesh-forward/1";

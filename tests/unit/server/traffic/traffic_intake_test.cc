@@ -81,7 +81,7 @@ TEST_CASE("traffic intake: an agent reports only the pairs of its own services")
   member->services = {"web"};
   TrafficIntake intake({});
   for (const char* source : {"web", "jobs"})
-    REQUIRE(intake.add({"a", member, true, Leader::at(1)}, calls(source, "api")).ok());
+    REQUIRE(intake.add({"a", member, true, false, Leader::at(1)}, calls(source, "api")).ok());
   const model::TrafficStep step = intake.close({.start = kStart, .now = Leader::at(2)});
   REQUIRE_EQ(step.pairs.size(), 1U);
   EXPECT_EQ(step.pairs[0].source, "web");
