@@ -35,7 +35,7 @@ std::set<TlsPaths> configured_tls_paths(const model::Config& config) {
   const auto add = [&files](const model::IngressTls& tls) {
     if (tls != model::IngressTls{}) files.insert({tls.certificate, tls.key});
   };
-  if (config.ports.https != model::kPortOff) files.insert({config.https.certificate, config.https.key});
+  if (config.ports.need_https_files()) files.insert({config.https.certificate, config.https.key});
   for (const model::ClientTlsFiles& client : {config.check_tls.files, config.traces.tls}) {
     if (!client.ca.empty()) files.insert({client.ca, {}});
     if (!client.key.empty()) files.insert({client.certificate, client.key});

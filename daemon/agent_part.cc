@@ -9,6 +9,7 @@
 #include "agent/doctor/udp_senders.h"
 #include "agent/doctor/cluster.h"
 #include "agent/doctor/findings.h"
+#include "agent/identity/person_certificates.h"
 #include "agent/library/access.h"
 #include "agent/proxy/explain.h"
 #include "agent/reports/traffic_reports.h"
@@ -87,7 +88,7 @@ agent::ListenAddresses listen_addresses(const model::Config& config, const std::
   std::ranges::copy(services->data_plane().proxy->own_listeners(), std::back_inserter(out.all));
   const auto bind = net::IpAddress::parse(config.bind);
   if (!bind.ok() || services->steering() == nullptr) return out;
-  for (const std::int32_t port : {config.ports.gossip, config.ports.metrics, server ? config.ports.rpc : 0, server || config.peering_gateway ? config.ports.gateway : 0})
+  for (const std::int32_t port : {config.ports.gossip, config.ports.metrics, config.ports.forward, server ? config.ports.rpc : 0, server || config.peering_gateway ? config.ports.gateway : 0})
     if (port > 0) out.all.emplace_back(*bind, static_cast<std::uint16_t>(port));
   return out;
 }
@@ -409,7 +410,9 @@ agent::HostParts AgentPart::api_calls() {
           .tap = call.bind(*this, &AgentPart::open_tap),
           .reload = options_.reload ? call.bind(*this, &AgentPart::reload) : agent::HostCall<agent::ReloadResult>(),
           .ready = call.bind(*this, &AgentPart::readiness),
-          .drain_evidence = call.bind(*this, &AgentPart::watch_drain)};
+          .drain_evidence = call.bind(*this, &AgentPart::watch_drain),
+          .certify_person = call.bind(*this, &AgentPart::certify_person),
+          .forward = call.bind(*this, &AgentPart::forward)};
 }
 
 void AgentPart::when_loaded(const std::string& service, UniqueFunction<void()> task) {
@@ -457,6 +460,15 @@ void AgentPart::watch_drain(std::string target, UniqueFunction<void(model::Drain
   };
   if (services_ == nullptr) return examine({});
   services_->data_plane().proxy->watch_calls(loop_.ref(), std::move(examine));
+}
+
+void AgentPart::certify_person(std::string name, std::string secret, UniqueFunction<void(Status)> done) {
+  if (services_ == nullptr) return done(not_joined());
+  services_->people()->obtain(name, secret, std::move(done));
+}
+
+void AgentPart::forward(proxy::ForwardedClient client) {
+  if (services_ != nullptr) services_->data_plane().proxy->forward(std::move(client));
 }
 
 void AgentPart::open_tap(model::TapFilter filter, Done<std::unique_ptr<proxy::Taps::Tap>> done) {

@@ -7,6 +7,7 @@
 #include "agent/doctor/proxy_protocol.h"
 #include "agent/doctor/reverted_servers.h"
 #include "agent/doctor/service_tls.h"
+#include "agent/identity/person_certificates.h"
 #include "agent/library/access.h"
 #include "agent/library/grpc_server.h"
 #include "agent/library/workload_api.h"
@@ -113,6 +114,8 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
       .share_refreshes(loop_, servers, rng.fork());
   add<agent::ApiContracts>(loop_, publish);
   add<MeshDomains>(config);
+  if (config.ports.forward != model::kPortOff)
+    people_ = &add<agent::PersonCertificates>(loop_, servers, rng.fork(), publish);
   add<agent::DirectPorts>(loop_, proxy, std::move(options.on_direct_ports));
   traces_ = &add<agent::TraceExporter>(loop_, metrics, config.node, rng.fork());
   traces_->reload(config);

@@ -135,6 +135,10 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
   api_->listen_for_relays(allows_remote_diagnostics(config));
   MESH_TRY_STATUS(open_http(config));
   MESH_TRY_STATUS(open_https(config).context("while opening HTTPS (ports.https, https)"));
+  if (config.ports.forward != model::kPortOff) {
+    forward_listener_ = std::make_unique<ForwardListener>(loop(), *api_);
+    MESH_TRY_STATUS(forward_listener_->listen(config, *handshakes_, *https_files_).context("while opening the forwarding port (ports.forward)"));
+  }
   if (config.ports.metrics != model::kPortOff) {
     metrics_listener_ = std::make_unique<MetricsListener>(loop(), metrics_, config.http_config);
     MESH_TRY_STATUS(metrics_listener_->listen(config).context("while opening the metrics listener (ports.metrics)"));
@@ -164,10 +168,11 @@ Status ApiLoop::open_http(const model::Config& config) {
 }
 
 Status ApiLoop::open_https(const model::Config& config) {
-  if (config.ports.https == model::kPortOff) return {};
+  if (!config.ports.need_https_files()) return {};
   handshakes_ = std::make_unique<net::HandshakePool>(net::HandshakePoolOptions{.threads = 1, .thread_name = "api-tls"});
   MESH_TRY(files, HttpsFiles::read(config.https));
   https_files_ = std::make_unique<HttpsFiles>(loop(), std::move(files));
+  if (config.ports.https == model::kPortOff) return {};
   for (const std::string& address : config.https_addresses()) {
     MESH_TRY(ip, net::IpAddress::parse(address).context("client"));
     MESH_TRY_STATUS(http_->listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.https)), *handshakes_, [this] { return https_files_->tls(); }));
@@ -178,7 +183,7 @@ Status ApiLoop::open_https(const model::Config& config) {
 Result<ApiLoop::PreparedReload> ApiLoop::prepare_reload(const model::Config& running, const model::Config& next) const {
   PreparedReload prepared{{}, {}, running.tokens, next.tokens};
   // Also check the files of a port that only the next restart will open.
-  if (next.ports.https != model::kPortOff) {
+  if (next.ports.need_https_files()) {
     MESH_TRY(files, HttpsFiles::read(next.https));
     prepared.https = std::move(files);
   }
@@ -366,6 +371,7 @@ void ApiLoop::stop() {
   loop().post([this, &drained] {
     dns_->stop_listening();
     metrics_listener_.reset();
+    forward_listener_.reset();
     api_->release_waiting();
     http_->stop(loop().now() + kAnswersMax, [&drained] { (void)drained.push(true); });
   });
@@ -378,6 +384,7 @@ void ApiLoop::stop() {
   lookups_.reset();
   reverse_index_.reset();
   metrics_listener_.reset();
+  forward_listener_.reset();
   http_.reset();
   https_files_.reset();
   api_.reset();

@@ -35,6 +35,7 @@ void add_ports(const DoctorSources& from, agent::DoctorFacts& to) {
     for (const PortProtocol protocol : {PortProtocol::Udp, PortProtocol::Tcp})
       to.ports.push_back({.key = "ports.dns", .protocol = protocol, .where = address});
   add_port(from, to, "ports.metrics", from.config.ports.metrics, PortProtocol::Tcp);
+  add_port(from, to, "ports.forward", from.config.ports.forward, PortProtocol::Tcp);
   if (from.mesh == nullptr || from.mesh->steering() == nullptr) return;
   add_port(from, to, "ports.mesh", from.config.ports.mesh, PortProtocol::Tcp);
   for (const PortProtocol protocol : {PortProtocol::Udp, PortProtocol::Tcp})

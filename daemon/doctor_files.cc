@@ -63,6 +63,7 @@ Status check_listeners(const FileCheck& check, const model::Config& next) {
                                            Listener{"gossip", &Config::Ports::gossip, &Config::bind},
                                            Listener{"mesh", &Config::Ports::mesh, &Config::bind},
                                            Listener{"metrics", &Config::Ports::metrics, &Config::bind},
+                                           Listener{"forward", &Config::Ports::forward, &Config::bind},
                                            Listener{"rpc", &Config::Ports::rpc, &Config::bind}}) {
     const std::string& list = (next.*address).empty() ? running.*address : next.*address;
     for (const std::string& text : model::split_addresses(list)) {
@@ -84,7 +85,7 @@ Status check_startable(const FileCheck& check, const model::Config& next) {
   const auto local = agent::apply_local_config({agent::LocalState(check.node), {}}, next.services,
                                                next.checks, wall_now(), next.service_settings);
   if (!local.ok()) return local.error();
-  if (next.ports.https != model::kPortOff)
+  if (next.ports.need_https_files())
     if (const auto https = HttpsFiles::read(next.https); !https.ok()) return https.error();
   if (next.data_dir != check.running.data_dir)
     if (const auto record = agent::NodeFiles(next.data_dir).read_record(); !record.ok())

@@ -27,7 +27,7 @@ daemon_lib = static_library('daemon', 'agent_part.cc', 'commands/agent_verbs.cc'
   'doctor_files.cc', 'doctor_run.cc',
   'host_config.cc', 'commands/join.cc', 'process/line_log.cc', 'agent_services.cc', 'data_plane.cc', 'steering_service.cc', 'node_process.cc', 'process/notify.cc', 'process/parcel.cc', 'process/process.cc', 'process/process_metrics.cc',
   'process/crash_log.cc',
-  'container_part.cc', 'https_files.cc', 'process/metrics_listener.cc', 'startup.cc',
+  'container_part.cc', 'https_files.cc', 'process/forward_listener.cc', 'process/metrics_listener.cc', 'startup.cc',
   'address_watch.cc', 'clone_guard.cc', 'commands/identity_verbs.cc', 'readiness.cc', 'process/reexec.cc', 'commands/run_agent.cc', 'server_discovery.cc',
   'federation_part.cc', 'gateway_thread.cc',
   'steer/client/direct_watch.cc', 'steer/client/counts_query.cc', 'own_paths.cc', replace_sources,

@@ -3,6 +3,7 @@
 #include "agent/http_api/token_secrets.h"
 #include "base/clock.h"
 #include "base/text/message_decoder.h"
+#include "model/identity/forward_protocol.h"
 #include "net/crypto/crypto.h"
 
 namespace mesh::agent {
@@ -37,6 +38,7 @@ std::string audited_path(std::string_view path) {
 }
 
 bool tells_secrets(const Route& route) { return route.access == Access::AclWrite || route.access == Access::KeyringRead || route.access == Access::AgentSecrets; }
+bool is_always_audited(const Route& route) { return tells_secrets(route) || route.path.starts_with(model::kForwardRoutePath); }
 
 std::string holder_of(const Bearer& bearer, const ApiCaller& caller) {
   if (caller.trusted) return "operator";
@@ -81,7 +83,7 @@ void write_audit_line(LogSink* sink, const AuditLine& line, const net::HttpRespo
 
 void AuditLog::follow(const Route* route, const net::HttpRequest& request, const Target& target, const ApiCaller& caller, const AgentView* view, net::HttpExchange& exchange) const {
   if (!on) return;
-  AuditLine line{.always = (request.method != net::HttpMethod::Get && request.method != net::HttpMethod::Head) || (route != nullptr && tells_secrets(*route)),
+  AuditLine line{.always = (request.method != net::HttpMethod::Get && request.method != net::HttpMethod::Head) || (route != nullptr && is_always_audited(*route)),
                  .known = caller.trusted || !target.bearer.accessor.empty(),
                  .method = std::string(request.method_text),
                  .path = audited_path(request.path()),

@@ -195,6 +195,10 @@ void Proxy::adopt(std::vector<HandedConnection> connections) {
     });
 }
 
+void Proxy::forward(ForwardedClient client) {
+  post(workers_[adopted_++ % workers_.size()], [request = std::move(client)](Worker& worker) mutable { worker.forward(std::move(request)); });
+}
+
 void Proxy::take_udp(net::LoopRef where, UniqueFunction<void(HandedUdp)> done) {
   post(workers_.front(), [loop = std::move(where), next = std::move(done)](Worker& worker) mutable {
     (void)loop.post([last = std::move(next), handed = worker.udp_handover().take()]() mutable { last(std::move(handed)); });

@@ -1,5 +1,8 @@
 #include "agent/proxy/worker.h"
 
+#include "agent/proxy/listeners/outbound.h"
+#include "base/telemetry/log.h"
+
 namespace mesh::proxy {
 
 Worker::Worker(net::Loop& loop, const WorkerOptions& options, const ListenerOptions& listening, net::HandshakePool& pool,
@@ -24,11 +27,11 @@ void Worker::take(ProxySnapshotPtr snapshot) {
     context_.mirrors().recheck();
   }
   if (before->identities->trust != now.identities->trust || before->removed != now.removed || before->revoked != now.revoked || before->sites != now.sites ||
-      before->people != now.people)
+      before->people != now.people || before->person_identities != now.person_identities)
     connections_.recheck_peers(*before);
   if (before->endpoints != now.endpoints) update_endpoints(*before->endpoints);
   if (before->unloaded != now.unloaded || before->compiling != now.compiling || before->identities != now.identities || before->instances != now.instances ||
-      before->callers != now.callers || before->people != now.people)
+      before->callers != now.callers || before->people != now.people || before->person_identities != now.person_identities)
     context_.loader().on_snapshot();
   if (before->demand != now.demand) report_services_in_use();
   if (udp_) udp_->on_snapshot();
@@ -63,6 +66,23 @@ std::vector<model::PairCounts> Worker::take_calls() {
     if (host.round_trip) context_.metrics().families().round_trips.with({host.name}).observe(*host.round_trip);
   link_probes_.schedule();
   return pairs;
+}
+
+void Worker::forward(ForwardedClient client) {
+  if (!client.stream.socket) return record_denial(client);
+  auto stream = net::take_over(context_.loop(), std::move(client.stream));
+  if (!stream.ok()) return;
+  context_.metrics().accepted(Direction::Outbound);
+  auto connection = std::make_unique<OutboundConnection>(connections_, std::move(*stream), client);
+  connections_.add(std::move(connection));
+}
+
+// No destination sees this call, so it would be missing from the flows.
+void Worker::record_denial(const ForwardedClient& client) {
+  const model::Decision decision = authorize(*context_.snapshot(), client.person, client.service);
+  if (decision.allowed) return;
+  context_.admission().flows().count(CallerName::parse(client.person), client.service, decision);
+  LOG_INFO("denied a person's connection", {"person", client.person}, {"service", client.service}, {"token", client.token});
 }
 
 void Worker::stop_accepting() {

@@ -1,6 +1,7 @@
 // One loop of the data plane: owns its parts and applies snapshots to them. Proxy posts to that loop.
 #pragma once
 
+#include "agent/proxy/listeners/forwarded_client.h"
 #include "agent/proxy/listeners/handover.h"
 #include "agent/proxy/listeners/listener_manager.h"
 #include "agent/proxy/probe/path_probe.h"
@@ -31,12 +32,15 @@ class Worker {
   // This worker runs the host's RefusalTracker, from its first snapshot until it stops accepting.
   void track_refusals(RefusalTracker::Observer observer, std::vector<PinnedDial> inherited);
   void suspect(const PinnedDial& dial, model::ReasonCode reason);
+  // Without a socket, the request was denied and is only recorded.
+  void forward(ForwardedClient client);
   // Takes no new connections or datagrams.
   void stop_accepting();
 
  private:
   void update_endpoints(const EndpointTable& before);
   void report_services_in_use();
+  void record_denial(const ForwardedClient& client);
 
   const bool reports_panics_;
   WorkerContext context_;

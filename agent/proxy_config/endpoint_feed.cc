@@ -8,6 +8,7 @@
 #include "agent/proxy_config/site_feed.h"
 #include "model/catalog/address_index.h"
 #include "model/peering/exports.h"
+#include "model/releases.h"
 #include "model/routing/subset_instances.h"
 #include "model/routing/terminating_gateway.h"
 #include "model/service/port_ranges.h"
@@ -72,6 +73,7 @@ std::optional<MeshEndpoint> endpoint_of(const model::InstanceView& view, const m
   endpoint.checked = std::ranges::any_of(
       view.checks, [](const model::Check* check) { return check->check_id != model::kSerfHealth; });
   endpoint.local = local;
+  endpoint.admits_people = local || (!imported && model::host_supports(*view.node, model::kPeopleLevel));
   endpoint.timeouts = view.instance->timeouts;
   endpoint.zone = model::zone_of(*view.node);
   endpoint.own_zone =

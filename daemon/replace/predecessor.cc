@@ -84,7 +84,7 @@ Status Predecessor::check(const model::Config& config) const {
                  "and start it again",
                  info_.data_dir, info_.run_dir);
   MESH_TRY(identity, agent::NodeFiles(config.data_dir).read());
-  if (config.ports.https != model::kPortOff) MESH_TRY_STATUS(HttpsFiles::read(config.https));
+  if (config.ports.need_https_files()) MESH_TRY_STATUS(HttpsFiles::read(config.https));
   for (const std::string& address : config.http_addresses())
     MESH_TRY_STATUS(check_port(address, config.ports.http).context("ports.http"));
   for (const std::string& address : config.https_addresses())
@@ -94,6 +94,7 @@ Status Predecessor::check(const model::Config& config) const {
   MESH_TRY_STATUS(check_port(config.bind, config.ports.gossip).context("ports.gossip"));
   MESH_TRY_STATUS(check_port(config.bind, config.ports.mesh).context("ports.mesh"));
   MESH_TRY_STATUS(check_port(config.bind, config.ports.metrics).context("ports.metrics"));
+  MESH_TRY_STATUS(check_port(config.bind, config.ports.forward).context("ports.forward"));
   if (identity.record.kind != model::JoinKind::Server) return {};
   return check_port(config.bind, config.ports.rpc).context("ports.rpc");
 }

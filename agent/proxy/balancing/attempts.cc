@@ -97,9 +97,13 @@ void Attempts::find_candidates(EndpointSelector& selector, const Asked& asked, M
   const std::string& pool = subset.empty() ? service(asked.service).text() : subset;
   port_ = asked.port;
   candidates_ = selector.candidates(asked, pool, port_, now);
-  if (candidates_ != nullptr || service(asked.service) == asked.service || port_ == kAnyPort) return;
-  port_.clear();  // another service names its ports otherwise: its main one
-  candidates_ = selector.candidates(asked, pool, port_, now);
+  if (candidates_ == nullptr && service(asked.service) != asked.service && port_ != kAnyPort) {
+    port_.clear();  // another service names its ports otherwise: its main one
+    candidates_ = selector.candidates(asked, pool, port_, now);
+  }
+  if (asked.caller == nullptr || !asked.caller->is_person() || closed_to_person_) return;
+  if (std::string why = selector.why_closed_to_people(service(asked.service), pool, port_); !why.empty())
+    closed_to_person_ = std::make_shared<const std::string>(std::move(why));
 }
 
 void Attempts::exclude(bool reached) {
@@ -134,6 +138,7 @@ Attempts Attempts::beside() const {
 
 EndReport Attempts::nobody() const {
   if (needs_load_) return {model::ReasonCode::ServiceNotLoaded, "the service's instances are not loaded", {}};
+  if (closed_to_person_) return {model::ReasonCode::NoHealthyInstance, *closed_to_person_, {}};
   const std::string_view why = unknown_site_            ? "no such peer"
                                : pinned_                ? "the instance that was dialed is no longer registered"
                                : candidates_ == nullptr ? "no instance is registered with this port"

@@ -1,7 +1,10 @@
 #include "agent/proxy/balancing/selector.h"
 
+#include <algorithm>
+
 #include "agent/proxy/limits/budgets.h"
 #include "base/check.h"
+#include "model/releases.h"
 
 namespace mesh::proxy {
 
@@ -30,6 +33,16 @@ Candidates* EndpointSelector::candidates(const Asked& asked, const std::string& 
   // A caller with its own passive health check must not eject instances for other callers.
   const bool separate = asked.upstream != nullptr && asked.upstream->passive_health_check;
   auto& pools = services_[asked.service].pools;
+  if (asked.caller != nullptr && asked.caller->is_person() &&
+      !std::ranges::all_of(*list, &MeshEndpoint::admits_people)) {
+    auto open = std::make_shared<std::vector<MeshEndpoint>>();
+    std::ranges::copy_if(*list, std::back_inserter(*open), &MeshEndpoint::admits_people);
+    auto& own = pools[Party{std::string(model::kAnyPerson), pool}.name()];
+    Candidates& found = own.try_emplace(port, options_).first->second;
+    found.take(std::move(open), now);
+    found.set_policy(endpoints->balancer);
+    return &found;
+  }
   auto& ports = separate ? pools[Party{asked.caller->text(), pool}.name()] : pools[pool];
   Candidates& found = ports.try_emplace(port, options_).first->second;
   if (!found.has_list(*list)) {
@@ -41,6 +54,20 @@ Candidates* EndpointSelector::candidates(const Asked& asked, const std::string& 
   found.set_policy(endpoints->balancer);
   if (separate) found.set_options(options_with(options_, *asked.upstream->passive_health_check));
   return &found;
+}
+
+std::string EndpointSelector::why_closed_to_people(const ServiceName& service, const std::string& pool,
+                                                   const std::string& port) const {
+  if (service.is_remote()) return "a person cannot connect to a peer's service";
+  const ServiceEndpoints* endpoints = borrow_endpoints(*snapshot_, pool);
+  const auto* list = endpoints == nullptr ? nullptr : endpoints->at_port(port);
+  if (list == nullptr) return {};
+  const auto older =
+      std::ranges::find_if(*list, [](const MeshEndpoint& one) { return one.usable() && !one.admits_people; });
+  if (older == list->end()) return {};
+  return fmt::format(
+      "{} runs on {}, whose meshd is too old to accept people; upgrade that host to {} or later", service,
+      node_name(*snapshot_, older->node_id.text()), model::first_release_with(model::kPeopleLevel));
 }
 
 LocalPort select_port(const LocalInstance* instance, std::string_view port, Payload payload) {

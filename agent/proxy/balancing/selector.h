@@ -31,7 +31,7 @@ class EndpointSelector {
   // `pool` is the service or one of its route targets. Returns null if no instance has the port.
   [[nodiscard]] Candidates* candidates(const Asked& asked, const std::string& pool, const std::string& port,
                                        MonoTime now);
-  // Why candidates() gives a person none of the usable instances. Empty if it gives some, or there are none.
+  // Why candidates() withholds usable instances from a person. Empty if it does not.
   [[nodiscard]] std::string why_closed_to_people(const ServiceName& service, const std::string& pool,
                                                  const std::string& port) const;
   [[nodiscard]] const ProxySnapshot& snapshot() const { return *snapshot_; }

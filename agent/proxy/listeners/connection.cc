@@ -162,7 +162,7 @@ void Connection::relay(std::unique_ptr<net::ByteStream> source, std::unique_ptr<
                        const RelayStart& start, const model::Timeouts& timeouts) {
   const Duration took = worker_.loop().now() - accepted_at_;
   worker_.metrics().set_up(direction_, took);
-  if (direction_ == Direction::Outbound && from_elsewhere()) worker_.note_call(outside_call(model::CallKind::Connection, source_));
+  if (direction_ == Direction::Outbound && from_elsewhere() && !person_) worker_.note_call(outside_call(model::CallKind::Connection, source_));
   if (worker_.taps().any()) worker_.taps().show({direction_, source_.text(), destination_, {}, took, instance_}, model::TapEvent::Opened, 0, 0);
   start_relay(std::move(source), std::move(destination), start, timeouts);
 }
@@ -180,7 +180,7 @@ void Connection::make_relay(std::unique_ptr<net::ByteStream> source, std::unique
                             Duration half_close) {
   const PairHandles handles = worker_.metrics().pair(direction_, source_.text(), destination_);
   const bool pools_source = direction_ == Direction::Inbound && lease_ && worker_.tcp_pool().accepts(*lease_);
-  if (!request_) turns_ = std::make_unique<TurnMeter>(worker_.metrics().turns(direction_, source_.text(), destination_), direction_ == Direction::Outbound && from_elsewhere());
+  if (!request_) turns_ = std::make_unique<TurnMeter>(worker_.metrics().turns(direction_, source_.text(), destination_), direction_ == Direction::Outbound && from_elsewhere() && !person_);
   const RelayOptions options{idle, half_close, handles.sent_bytes, handles.received_bytes, worker_.share_of(party_), pools_source, turns_.get()};
   relay_ = std::make_unique<Relay>(std::move(source), std::move(destination), options, [this](ReasonCode reason) {
     if (reason == ReasonCode::Connected && lease_) return_to_pool();
@@ -386,6 +386,7 @@ model::Decision Connection::authorize_now() const {
 
 void Connection::hold(MonoTime deadline) {
   if (relay_ || finished_) return;
+  if (person_) return drain(deadline);  // the next process has no certificate for its requests
   table_.rounds().leave(*this);
   if (resting_) resting_->client->pause_reading();
   if (http_) http_->hold(deadline);
@@ -436,6 +437,7 @@ void Connection::fill_state(ConnectionState& state) const {
   if (captured_.port != 0) state.captured = captured_.to_string();
   if (container_ip_) state.container_ip = container_ip_->to_string();
   state.peer = peer_;
+  if (person_) state.person_token = person_->token;
   state.from_elsewhere = from_elsewhere();
   if (ingress_client_) state.listener = ingress_client_->listener().to_string();
   state.age = worker_.loop().now() - accepted_at_;
@@ -457,7 +459,10 @@ void Connection::take_state(const ConnectionState& before, const net::Endpoint& 
   accepted_at_ -= before.age;
   call_state_ = before.request ? CallState::None : CallState::Counted;
   if (before.request) request_ = std::make_unique<const AllowedRequest>(*before.request);
-  if (before.from_elsewhere && direction_ == Direction::Outbound && !client.is_unix()) {
+  if (!before.person_token.empty()) {
+    person_ = std::make_unique<Person>(Person{before.person_token});
+    CHECK(take_person_slot(UINT32_MAX));
+  } else if (before.from_elsewhere && direction_ == Direction::Outbound && !client.is_unix()) {
     const auto listener = net::Address::parse(before.listener);  // releases up to 0.2.0 send none
     ingress_client_ = std::make_shared<IngressClient>(worker_.ingress(), source_.text(), listener.ok() ? *listener : net::Address{}, client.address().ip);
     CHECK(!ingress_client_->admit(IngressClient::Checks::None));
@@ -472,7 +477,7 @@ void Connection::take_state(const ConnectionState& before, const net::Endpoint& 
 void Connection::go_on(const ConnectionState& before, std::unique_ptr<net::ByteStream> client) {
   take_state(before, client->remote());
   net::clear_tcp_limits(client->descriptor(), client->remote());
-  if (before.from_elsewhere && direction_ == Direction::Outbound) outsider_ = std::make_shared<const Outsider>(before.http->outsider);
+  if (before.from_elsewhere && direction_ == Direction::Outbound && !person_) outsider_ = std::make_shared<const Outsider>(before.http->outsider);
   start_http(before.http->port, std::move(client), before.http->early);
 }
 
@@ -526,7 +531,7 @@ model::LiveConnection Connection::live() const {
 
 // A UDP tunnel is not a call: it stays open while idle, and its delivery notes each datagram.
 void Connection::add_open_calls(OpenCalls& calls) const {
-  const bool at_gateway = direction_ == Direction::Outbound && from_elsewhere();
+  const bool at_gateway = direction_ == Direction::Outbound && from_elsewhere() && !person_;
   const std::string_view caller_node = direction_ == Direction::Inbound ? peer_node_id() : std::string_view();
   if (http_) {
     const std::vector<HttpCall*> running = http_->running();

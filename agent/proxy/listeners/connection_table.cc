@@ -78,12 +78,16 @@ void ConnectionTable::recheck_peers(const ProxySnapshot& before) {
   // Without earlier roots, the connections come from another process.
   const auto removed = without_expired(
       trusted == nullptr ? unknown_roots(all()) : removed_roots(trusted, now.trust.get()), now);
-  for (Connection* connection : all()) connection->recheck_peer(removed);
+  for (Connection* connection : all()) {
+    connection->recheck_person();
+    connection->recheck_peer(removed);
+  }
   worker_.http().recheck_peers(removed);
 }
 
 void ConnectionTable::recheck_adopted(Connection& connection) const {
   connection.recheck_peer(without_expired(unknown_roots({&connection}), *worker_.snapshot()->identities));
+  connection.recheck_person();
   connection.recheck();
 }
 
@@ -149,6 +153,8 @@ void ConnectionTable::tell_if_ending(Connection& connection) const {
   if (held_until_) return connection.hold(*held_until_);
   if (drains(connection)) connection.drain(close_by_);
 }
+
+bool ConnectionTable::is_ending() const { return held_until_ || close_by_ != kNever; }
 
 bool ConnectionTable::drains(Connection& connection) const {
   if (!on_drained_) return false;

@@ -47,7 +47,8 @@ class ConnectionTable {
   // Has up to kTalliedConnectionsMax connections add their state to the CallTally. Further ones are next.
   void tally_in_flight();
 
-  // Closes the connections to agents that the snapshot no longer trusts.
+  // Closes the connections to agents that the snapshot no longer trusts, and those of people whose access has
+  // ended.
   void recheck_peers(const ProxySnapshot& before);
   // For a connection from another process, whose policy and roots may have been older.
   void recheck_adopted(Connection& connection) const;
@@ -65,6 +66,7 @@ class ConnectionTable {
   // No new request starts in this process, and those in flight have until the deadline.
   void hold(MonoTime deadline);
   [[nodiscard]] bool is_held() const { return held_until_.has_value(); }
+  [[nodiscard]] bool is_ending() const;  // drain() or hold() has been called
   [[nodiscard]] bool hold_expired() const { return held_until_ && worker_.loop().now() >= *held_until_; }
   // Until when a UDP tunnel that begins to close now may wait for replies.
   [[nodiscard]] MonoTime udp_reply_deadline() const;

@@ -60,6 +60,7 @@ OutboundConnection::~OutboundConnection() = default;
 
 void OutboundConnection::start() {
   call_state_ = CallState::Pending;
+  if (person_) return start_for_person();
   if (from_elsewhere()) return let_in();
   if (bind_ && !bind_->container.empty()) container_ip_ = bind_->container_ip;
   if (bind_ && bind_->reports_container_ip) accepted_->set_remote({bind_->container_ip, accepted_->remote().address().port});
@@ -116,6 +117,7 @@ void OutboundConnection::call(const std::string& client) {
   const MeshEndpoint* pinned = pinned_ == model::kAnyInstance ? nullptr : find_pinned(*snapshot_, destination_.text(), port_, pinned_);
   if (place.ok() && port_ != kAnyPort && (pinned != nullptr ? pinned->http : leads_to_http(*snapshot_, {destination_, port_, declared_protocol_})) && !is_native_stream()) {
     snapshot_.reset();
+    if (person_) report_connected();
     return serve_http(port_, std::move(client_), std::move(early_));
   }
   const auto* guarded = place.ok() && outsider_ ? find_guarded_chain(*snapshot_, source_.text(), destination_) : nullptr;
@@ -127,7 +129,7 @@ void OutboundConnection::call(const std::string& client) {
   if (auto why_not = place.ok() ? take_place() : std::nullopt) return refuse(std::move(*why_not));
   if (place.ok()) place = worker_.admission().begin_setup(party_);
   if (!place.ok()) {
-    table_.refusals().add(std::move(client_));
+    if (!person_) table_.refusals().add(std::move(client_));
     return refuse({ReasonCode::Overloaded, place.error().message, {}});
   }
   pending_ = true;
@@ -176,6 +178,7 @@ void OutboundConnection::call_unloaded(const std::string& client, EndReport fail
   if (protocols.empty() || protocols.contains(model::Protocol::Tcp) || !admit(destination_, client).ok())
     return refuse(std::move(failure));
   snapshot_.reset();
+  if (person_) report_connected();
   serve_http(port_, std::move(client_), std::move(early_));
 }
 
@@ -606,6 +609,7 @@ void OutboundConnection::on_dial_done(std::unique_ptr<net::ByteStream> stream, B
                    .from_source = ByteView(early).substr(header_bytes_), .from_source_at = early_at_};
   if (early_sent) start.destination_has = early.size();
   else start.for_destination = early;  // read for another host, which refused or was not reached; and what tells of the caller
+  if (person_) report_connected();
   relay(std::move(client_), std::move(stream), start, timeouts);
 }
 

@@ -56,6 +56,8 @@ OutboundConnection::OutboundConnection(ConnectionTable& table, std::unique_ptr<n
 // The snapshot can be older than the catalog by which the request was checked.
 void OutboundConnection::start_for_person() {
   client_->set_observer(this);
+  if (table_.is_ending())
+    return refuse({ReasonCode::Draining, "the forwarding host's agent is stopping or restarting", {}});
   if (!take_person_slot(kPersonConnectionsMax))
     return refuse({ReasonCode::Overloaded,
                    fmt::format("{} has reached the limit of {} connections through this host; close some",

@@ -219,12 +219,17 @@ std::string agent_location(const ProxySnapshot& snapshot, const ServiceName& ser
 
 std::shared_ptr<const net::TlsIdentity> identity_for(const ProxySnapshot& snapshot, const CallerName& source) {
   if (source.is_local_node()) return snapshot.identities->node;
+  if (snapshot.person_identities != nullptr && source.is_person()) {
+    const auto* held = snapshot.person_identities->find(source.text());
+    return held == nullptr ? nullptr : *held;
+  }
   const auto found = snapshot.identities->services.find(source.text());
   return found == snapshot.identities->services.end() ? nullptr : found->second;
 }
 
 bool has_identity(const ProxySnapshot& snapshot, const CallerName& source) {
   if (source.is_local_node()) return snapshot.identities->node != nullptr;
+  if (snapshot.person_identities != nullptr && source.is_person()) return snapshot.person_identities->contains(source.text());
   const auto found = snapshot.identities->services.find(source.text());
   return found != snapshot.identities->services.end() && found->second != nullptr;
 }
