@@ -10,9 +10,11 @@
 #include "agent/dns/locate.h"
 #include "daemon/agent_services.h"
 #include "model/catalog/address_index.h"
+#include "model/policy/person_exposure.h"
 #include "model/service/udp_ports.h"
 #include "net/host/own_address.h"
 #include "net/socket/client_address.h"
+#include "net/socket/namespace_sockets.h"
 
 namespace mesh::daemon {
 namespace {
@@ -148,8 +150,25 @@ void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
   }
 }
 
+// meshd-netns adds the route in the namespaces that the agent enters.
+std::set<std::string> unrouted_for_people(const DoctorSources& from) {
+  std::set<std::string> ids;
+  const model::Catalog& catalog = from.view.catalog;
+  if (catalog.forwarders().size() == 0 || net::is_client_table_awaited() || net::has_client_route()) return ids;
+  for (const auto& [id, service] : from.view.local.services()) {
+    const model::ServiceInstance target = service.dialled();
+    const auto ip = net::IpAddress::parse(target.address);
+    const bool from_host = service.in_namespace ? ip.ok() && !net::is_namespace_alias(*ip) : dialled(from.config, target).has_value();
+    const bool has_tcp = std::ranges::any_of(target.ports, &model::ServicePort::port);
+    if (from_host && has_tcp && model::has_rule_for_people(catalog, target.name, wall_now())) ids.insert(id);
+  }
+  return ids;
+}
+
 agent::ClientIpFact client_ip_fact(const DoctorSources& from, const SteeringService& steering) {
   agent::ClientIpFact fact;
+  fact.for_people = unrouted_for_people(from);
+  fact.people_are_local = model::has_loopback_address(from.view.local.node());
   bool needs_route = false;  // meshd-netns adds those in namespaces
   for (const auto& [id, service] : from.view.local.services()) {
     const std::optional<bool> preserves = agent::preserves_client_ip(service, from.view.catalog);

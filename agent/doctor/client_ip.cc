@@ -35,6 +35,14 @@ model::Finding of_preserving_services(const ClientIpFact& host) {
                  host.fix);
 }
 
+model::Finding of_unrouted_people(const ClientIpFact& host) {
+  Place place{kClientIpCheck, "people calling " + abbreviated_names(host.for_people)};
+  const std::string cause = "there is no local route for " + net::kUnknownClientV4.to_string();
+  const std::string fix = "run 'systemctl restart meshd-steer'";
+  if (!host.people_are_local) return fault(std::move(place), "their connections are refused: " + cause, fix);
+  return warning(std::move(place), "they get whatever the application grants to localhost: " + cause, fix);
+}
+
 }  // namespace
 
 // Most applications ignore their clients' addresses, so only those that are known not to are warned about.
@@ -49,6 +57,7 @@ Findings client_ip_findings(const ClientIpFact& host, const std::vector<ServiceF
                         "so its replies cannot reach the agent",
                         "bind the application to an address instead, or set 'preserve_client_ip: false'"));
   if (!host.preserving.empty()) out.push_back(of_preserving_services(host));
+  if (!host.for_people.empty()) out.push_back(of_unrouted_people(host));
   std::set<std::string> at_risk;
   std::set<std::string> others;
   for (const ServiceFact& service : services) {

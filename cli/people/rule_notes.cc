@@ -5,6 +5,7 @@
 
 #include "cli/invocation.h"
 #include "cli/output.h"
+#include "cli/people/localhost_warnings.h"
 #include "cli/people/people_client.h"
 #include "model/names.h"
 #include "model/policy/principal.h"
@@ -43,6 +44,7 @@ Status check_people_known(Client& client, std::span<const model::Intention> rule
 void show_people_in_rules(Invocation& run, std::span<const model::Intention> rules) {
   const PrincipalNames names = principals_named_by(rules);
   const auto client = run.client();
+  if (client.ok()) warn_of_local_people(**client, rules);
   if (names.empty() || !client.ok() || !(*client)->datacenter().empty()) return;
   const auto known = read_named_people(**client, names);
   if (!known.ok()) return print_warnings({"cannot show whom the rule names: " + known.error().message});

@@ -217,10 +217,9 @@ Step forward_to_application(StageContext& context) {
                               protocol_of(instance, port) != model::Protocol::Http;
   const bool shows_client = instance.client_ip || context.from.source.is_person();
   const auto* dedicated =
-      login == nullptr
-          ? nullptr
-          : login->application(pools, instance, port, greeting,
-                               shows_client ? client_ip_of(context) : ClientIp{}, dedicates);
+      login == nullptr ? nullptr
+                       : login->application(pools, instance, port, greeting,
+                                            shows_client ? client_ip_of(context) : ClientIp{}, dedicates);
   const Step step =
       dedicated != nullptr ? open_dedicated(context, *login, *dedicated, std::move(head))
       : shows_client

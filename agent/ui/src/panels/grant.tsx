@@ -3,6 +3,7 @@ import { json, url } from "../api/client";
 import { Field } from "../components/controls";
 import { FormDialog } from "../components/dialog";
 import { useDraftGuard } from "../components/draft";
+import { PersonWarnings } from "./person-warnings";
 import { UnknownName } from "./unknown-name";
 
 export function GrantDialog(props: { source?: string; destination?: string }) {
@@ -42,6 +43,7 @@ export function GrantDialog(props: { source?: string; destination?: string }) {
       </div>
       <UnknownName name={source} onChange={setSource} />
       <UnknownName name={destination} onChange={setDestination} />
+      <PersonWarnings source={source} destination={destination} />
       <Field label="Reason" required value={reason} onChange={setReason} />
     </FormDialog>
   );

@@ -9,6 +9,7 @@ import { Table, type Column } from "../components/table";
 import { Ago, ServiceLink, Status } from "../components/text";
 import { isPerson, matchText, sameName, search } from "../format";
 import { href, useParams } from "../router";
+import { PersonWarnings } from "./person-warnings";
 import { RuleProtection, protectionText } from "./protection-state";
 import { Review, ReviewButtons, ReviewDialog, useReview } from "./review";
 import { UnknownName } from "./unknown-name";
@@ -99,6 +100,7 @@ export function IntentionDialog(props: {
       </div>
       <UnknownName name={source} onChange={props.source ? undefined : setSource} />
       <UnknownName name={destination} onChange={props.source ? undefined : setDestination} />
+      {action !== "deny" && <PersonWarnings source={source} destination={destination} />}
       <div class="inline">
         <Segments
           label="Action"
