@@ -411,6 +411,7 @@ agent::HostParts AgentPart::api_calls() {
           .reload = options_.reload ? call.bind(*this, &AgentPart::reload) : agent::HostCall<agent::ReloadResult>(),
           .ready = call.bind(*this, &AgentPart::readiness),
           .drain_evidence = call.bind(*this, &AgentPart::watch_drain),
+          .run_as = call.bind(*this, &AgentPart::run_as),
           .certify_person = call.bind(*this, &AgentPart::certify_person),
           .forward = call.bind(*this, &AgentPart::forward)};
 }
@@ -506,6 +507,12 @@ void AgentPart::identify(uid_t uid, std::optional<std::uint64_t> cgroup, Done<mo
   if (services_ == nullptr) return done(not_joined());
   if (services_->snapshot() == nullptr) return done(no_catalog());
   done(services_->data_plane().identify(*services_->snapshot(), {.uid = uid, .cgroup = cgroup}));
+}
+
+void AgentPart::run_as(const std::string& service, std::optional<std::uint64_t> cgroup, Done<model::RunOrigin> done) {
+  if (services_ == nullptr) return done(not_joined());
+  if (services_->snapshot() == nullptr) return done(no_catalog());
+  services_->confirm_run(service, cgroup, std::move(done));
 }
 
 // The good-bye goes first, and takes as long as gossip needs to spread it: nobody who still sends here is refused.

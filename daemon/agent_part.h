@@ -133,6 +133,7 @@ class AgentPart {
   void explain(const model::ExplainQuestion& question, agent::ExamineDone done);
   void probe(const model::ExplainQuestion& question, agent::ExamineDone done);
   void identify(uid_t uid, std::optional<std::uint64_t> cgroup, Done<model::ProcessIdentity> done);
+  void run_as(const std::string& service, std::optional<std::uint64_t> cgroup, Done<model::RunOrigin> done);
   void open_tap(model::TapFilter filter, Done<std::unique_ptr<proxy::Taps::Tap>> done);
   void certify_person(std::string name, std::string secret, UniqueFunction<void(Status)> done);
   void forward(proxy::ForwardedClient client);

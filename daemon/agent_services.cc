@@ -104,6 +104,7 @@ Status AgentServices::open(Options options, net::HandshakePool& pool, MetricRegi
 
   // CallerWatch must not see the instances that GatewayKeys adds to the view. The sources after it must.
   auto& callers = add<agent::CallerWatch>(loop_, std::move(host), metrics, publish);
+  callers_ = &callers;
   if (options.dev) callers.disable_inference();
   if (!options.dev) callers.report_addresses(std::move(options.on_addresses));
   if (!options.dev && !infers_ipv6_listeners(config)) callers.require_rule_for_ipv6();
@@ -217,6 +218,23 @@ void AgentServices::add_facts(agent::DoctorFacts& facts) const {
   if (builder_.view() != nullptr)
     facts.library_mode = agent::library_mode_findings(builder_.view()->local, grpc_ != nullptr);
   for (const auto& service : services_) service->add_facts(facts);
+}
+
+void AgentServices::confirm_run(const std::string& service, std::optional<std::uint64_t> cgroup,
+                                UniqueFunction<void(Result<model::RunOrigin>)> done) {
+  Result<model::RunOrigin> origin = callers_->origin_of(service);
+  if (!origin.ok() || !cgroup) return done(std::move(origin));
+  const bool has_rule =
+      std::ranges::any_of(snapshot()->processes->rules(), [&](const proxy::ProcessRule& rule) {
+        return rule.one_off && rule.service == service && std::ranges::binary_search(rule.cgroups, *cgroup);
+      });
+  if (!has_rule) callers_->look();
+  origin->confirmed = has_rule && snapshot()->identities->services.contains(service);
+  if (!origin->confirmed) return done(std::move(origin));
+  // A worker responds only after it has taken the snapshot.
+  data_plane_->proxy->list_connections(
+      {service, service}, loop_.ref(),
+      [origin, next = std::move(done)](const model::LiveConnections&) mutable { next(origin); });
 }
 
 void AgentServices::drain(MonoTime deadline, UniqueFunction<void()> on_drained) {

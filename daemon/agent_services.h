@@ -10,6 +10,7 @@
 #include "agent/proxy/listeners/handed_connection.h"
 #include "daemon/data_plane.h"
 #include "daemon/steering_service.h"
+#include "model/service/run_origin.h"
 
 namespace mesh::agent {
 class CallerWatch;
@@ -56,6 +57,11 @@ class AgentServices {
   void reload(const model::Config& config);
   void add_facts(agent::DoctorFacts& facts) const;
 
+  // For `meshctl run`. The origin is confirmed once every worker identifies `cgroup` as the service, and the
+  // service has a certificate. REQUIRES a snapshot.
+  void confirm_run(const std::string& service, std::optional<std::uint64_t> cgroup,
+                   UniqueFunction<void(Result<model::RunOrigin>)> done);
+
   // Drains inbound connections, then outbound ones. Neither this nor hand_over() is for `meshd dev`.
   void drain(MonoTime deadline, UniqueFunction<void()> on_drained);
   void hand_over(MonoTime deadline, UniqueFunction<void(std::vector<proxy::HandedConnection>)> done);
@@ -88,6 +94,7 @@ class AgentServices {
   UniqueFunction<void(const proxy::Identities&)> on_identities_;
   std::vector<std::unique_ptr<agent::AgentService>> services_;
   agent::GrpcServer* grpc_ = nullptr;  // null unless library mode is enabled
+  agent::CallerWatch* callers_ = nullptr;
   agent::TraceExporter* traces_ = nullptr;
   agent::TrafficReports* traffic_ = nullptr;
   agent::QuotaReports* quotas_ = nullptr;

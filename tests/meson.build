@@ -93,6 +93,8 @@ e2e_tests = {
   'peer_links': {'needs': needs_bpf + ['[http]'], 'full': true},
   'peer_routes': {'full': true},
   'terminal': {'args': [meshd, meshctl], 'needs': []},
+  'run_as': {'needs': needs_bpf},
+  'run_as_nftables': {'script': 'run_as', 'args': [build_root, 'nftables'], 'needs': needs_bpf, 'full': true},
   'self_registration': {},
   'tls': {'needs': needs_tools},
   'dev': {'args': [meshd, meshctl], 'needs': needs_tools},

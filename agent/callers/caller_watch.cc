@@ -151,6 +151,15 @@ void CallerWatch::contribute(ProxyFeedInput& input, proxy::SourcedParts& parts) 
   parts.processes = rules_;
 }
 
+Result<model::RunOrigin> CallerWatch::origin_of(const std::string& service) const {
+  if (std::ranges::count(services_, service, &ServiceProcess::service) == 0)
+    return error(Code::NotFound, "the service {} is not registered on this host, or has its own network namespace", service)
+        .because(ErrorCause::MissingEntry);
+  const auto origin = origins_.find(service);
+  if (origin == origins_.end()) return error(Code::Unavailable, "the agent has not identified the processes of {} yet; retry", service);
+  return origin->second;
+}
+
 void CallerWatch::look() {
   again_ = looking_;
   if (looking_) return;
@@ -165,6 +174,7 @@ void CallerWatch::found(FoundRules found) {
   if (std::exchange(again_, false)) look();
   else if (!services_.empty() || !found.addresses.empty()) timer_.start_after(kLookInterval);
   tell(found.notes);
+  origins_ = std::move(found.origins);
   for (const std::string& failure : found.account_failures)
     if (!account_failures_.contains(failure))
       LOG_WARN("cannot grant the configured user or group access to an upstream's unix socket", {"cause", failure}, {"try", "create the account"});
@@ -182,7 +192,7 @@ void CallerWatch::tell_rules(const proxy::ProcessRules& before) const {
   const auto& old = before.rules();
   for (const proxy::ProcessRule& rule : rules_->rules()) {
     const auto same = [&](const proxy::ProcessRule& one) { return one.service == rule.service && one.uid == rule.uid && one.folder == rule.folder; };
-    if (std::none_of(old.begin(), old.end(), same))
+    if (!rule.one_off && std::none_of(old.begin(), old.end(), same))
       LOG_INFO("identified the service's processes", {"service", rule.service}, {"processes", proxy::describe(rule)});
   }
 }

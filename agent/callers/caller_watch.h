@@ -50,9 +50,13 @@ class CallerWatch final : public SnapshotSource {
   // The first look is under way: on_change follows.
   [[nodiscard]] bool loading() const override { return !looked_ && !services_.empty(); }
 
+  // For `meshctl run`. Errors: NotFound; Unavailable until the first look at the service.
+  [[nodiscard]] Result<model::RunOrigin> origin_of(const std::string& service) const;
+  // Looks now, or after the look that is in progress.
+  void look();
+
  private:
   void follow_host_addresses();
-  void look();
   void found(FoundRules found);
   void tell(const std::map<std::string, CallerNote>& notes);
   void tell_rules(const proxy::ProcessRules& before) const;
@@ -66,6 +70,7 @@ class CallerWatch final : public SnapshotSource {
   std::vector<ServiceProcess> services_;
   std::shared_ptr<const proxy::ProcessRules> rules_ = std::make_shared<const proxy::ProcessRules>();
   std::map<std::string, CallerNote> notes_;
+  std::map<std::string, model::RunOrigin> origins_;
   Accounts accounts_;
   std::set<std::string> account_failures_;  // as logged
   Gauge unknown_;  // services whose processes cannot be told until somebody does something

@@ -13,6 +13,7 @@
 #include "base/time.h"
 #include "net/host/cgroup_tree.h"
 #include "net/host/own_address.h"
+#include "net/host/run_scopes.h"
 #include "net/host/socket_owner.h"
 
 namespace mesh::agent {
@@ -42,6 +43,7 @@ class HostView {
   [[nodiscard]] virtual Result<std::vector<net::SocketEntry>> listeners() = 0;  // TCP
   [[nodiscard]] virtual Result<std::vector<net::SocketEntry>> udp_sockets() = 0;
   [[nodiscard]] virtual net::CgroupTree cgroups() = 0;
+  [[nodiscard]] virtual std::vector<net::RunScope> run_scopes() = 0;
 };
 
 inline constexpr Duration kUserMemory = seconds(30);  // an answer of the user database, which may be a network away
@@ -59,6 +61,7 @@ class KernelHostView final : public HostView {
   [[nodiscard]] Result<std::vector<net::SocketEntry>> listeners() override { return sockets_.listeners(); }
   [[nodiscard]] Result<std::vector<net::SocketEntry>> udp_sockets() override { return sockets_.udp_sockets(); }
   [[nodiscard]] net::CgroupTree cgroups() override;
+  [[nodiscard]] std::vector<net::RunScope> run_scopes() override { return net::read_run_scopes(root_.value_or("")); }
 
  private:
   struct Remembered {

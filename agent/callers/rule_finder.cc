@@ -1,6 +1,7 @@
 #include "agent/callers/rule_finder.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <set>
@@ -39,6 +40,12 @@ void name_folder(const net::CgroupTree& tree, std::string_view path, proxy::Proc
 }
 
 bool has_rule(const ServiceProcess& service) { return service.rule != model::ProcessMatch{}; }
+
+std::string why_idle(const model::ProcessMatch& match) {
+  if (!match.units.empty()) return fmt::format("none of the units {} is running", fmt::join(match.units, ", "));
+  if (is_template_unit(match.unit)) return fmt::format("no instance of {} is running", match.unit);
+  return match.unit.empty() ? fmt::format("there is no cgroup {}", match.cgroup) : fmt::format("the unit {} is not running", match.unit);
+}
 
 bool matches(const proxy::ProcessRule& rule, const net::SocketFacts& socket) {
   if (rule.uid && rule.uid != socket.uid) return false;
@@ -159,10 +166,13 @@ FoundRules RuleFinder::find(const std::vector<ServiceProcess>& services) {
   for (const ServiceProcess& service : services)
     if (!has_rule(service) && service.infer && !management_.contains(service.id)) find_default(round, service);
   std::erase_if(units_, [&](const auto& known) { return !round.services_of_unit.contains(known.first); });
+  auto origins = find_origins(round, services);
+  find_runs(round, services);
   FoundRules found{std::make_shared<const proxy::ProcessRules>(std::move(round.rules), std::move(round.guarded),
                                                                round.tree ? round.tree->ids() : std::vector<std::uint64_t>(),
                                                                std::move(round.on_ipv6_loopback)),
                    std::move(round.notes)};
+  found.origins = std::move(origins);
   for (const ServiceProcess& service : services) find_accounts(*host_, service, found);
   for (const ServiceProcess& service : services)
     if (service.addresses) found.addresses[service.id] = addresses_of(round, service, *found.rules);
@@ -202,24 +212,68 @@ void RuleFinder::find_written(Round& round, const ServiceProcess& service) {
     rule.uid = *uid;
     round.services_of_user[*uid].insert(service.service);
   }
-  const bool is_template = is_template_unit(match.unit);
-  if (is_template) {
-    for (const net::Cgroup* instance : round.cgroups().find_units(match.unit)) round.services_of_unit[instance->unit].insert(service.service);
-    if (!name_template(round.cgroups(), match.unit, rule)) round.note(service, false, fmt::format("no instance of {} is running", match.unit));
-  } else if (!match.unit.empty()) {
-    round.services_of_unit[match.unit].insert(service.service);
-    if (!name_unit(round, match.unit, rule)) round.note(service, false, fmt::format("the unit {} is not running", match.unit));
-  } else if (!match.cgroup.empty()) {
-    const std::string_view path = std::string_view(match.cgroup).substr(match.cgroup.starts_with('/') ? 1 : 0);
-    name_folder(round.cgroups(), path, rule);
-    if (rule.cgroups.empty()) round.note(service, false, fmt::format("there is no cgroup {}", match.cgroup));
+  std::optional<proxy::ProcessRule> any;  // matches the listeners of all its units
+  bool is_running = false;
+  for (const model::ProcessMatch& one : match.alternatives()) {
+    proxy::ProcessRule own = rule;
+    is_running = name_place(round, service, one, own) || is_running;
+    if (any) std::ranges::copy(own.cgroups, std::back_inserter(any->cgroups));
+    else any = own;
+    any->rank = std::min(any->rank, own.rank);
+    if (management_.contains(service.id)) continue;  // an equal rule would make the application's ambiguous
+    round.rules.push_back(std::move(own));
+    round.since.push_back(service.since);
   }
-  if (!is_template) rule.rank = rank_of(below_root(round, rule), rule.uid.has_value(), true);
-  find_ipv6_by_rule(round, service, rule);
-  round.written[service.id] = rule;
-  if (management_.contains(service.id)) return;  // an equal rule would make the application's ambiguous
-  round.rules.push_back(std::move(rule));
-  round.since.push_back(service.since);
+  if (!is_running) round.note(service, false, why_idle(match));
+  std::ranges::sort(any->cgroups);
+  find_ipv6_by_rule(round, service, *any);
+  round.written[service.id] = std::move(*any);
+}
+
+// Adds the unit or cgroup to the rule, and ranks it. Returns false if that does not exist now.
+bool RuleFinder::name_place(Round& round, const ServiceProcess& service, const model::ProcessMatch& match, proxy::ProcessRule& rule) {
+  if (is_template_unit(match.unit)) {
+    for (const net::Cgroup* instance : round.cgroups().find_units(match.unit)) round.services_of_unit[instance->unit].insert(service.service);
+    return name_template(round.cgroups(), match.unit, rule);
+  }
+  if (!match.unit.empty()) {
+    round.services_of_unit[match.unit].insert(service.service);
+    name_unit(round, match.unit, rule);
+  } else if (!match.cgroup.empty()) {
+    name_folder(round.cgroups(), std::string_view(match.cgroup).substr(match.cgroup.starts_with('/') ? 1 : 0), rule);
+  }
+  rule.rank = rank_of(below_root(round, rule), rule.uid.has_value(), true);
+  return rule.folder.empty() || !rule.cgroups.empty();
+}
+
+// ---- meshctl run ----
+
+// Call this before find_runs().
+std::map<std::string, model::RunOrigin> RuleFinder::find_origins(Round& round, const std::vector<ServiceProcess>& services) {
+  std::map<std::string, std::vector<const proxy::ProcessRule*>> rules;
+  std::map<std::string, RunOrigins::Service> all;
+  for (const proxy::ProcessRule& rule : round.rules) {
+    rules[rule.service].push_back(&rule);
+    all[rule.service].rules.push_back({.service = {}, .uid = rule.uid, .folder = rule.folder});
+  }
+  for (const ServiceProcess& service : services) {
+    std::optional<net::SocketFacts>& listener = all[service.service].listener;
+    for (const net::Address& at : listening_addresses(round, service))
+      for (const proxy::ProcessRule* rule : rules[service.service])
+        if (!listener && round.listener_at(at).ok() && matches(*rule, *round.listener_at(at))) listener = *round.listener_at(at);
+  }
+  return origins_.find(all, [&round]() -> const net::CgroupTree& { return round.cgroups(); });
+}
+
+void RuleFinder::find_runs(Round& round, const std::vector<ServiceProcess>& services) {
+  for (const net::RunScope& scope : round.host.run_scopes()) {
+    const auto origin = decode<model::RunOrigin>(scope.mark);
+    const auto service = origin.ok() ? std::ranges::find(services, origin->service, &ServiceProcess::service) : services.end();
+    if (service == services.end()) continue;
+    proxy::ProcessRule rule{.service = service->service, .rank = UINT32_MAX, .library_mode = service->library_mode, .one_off = true};
+    name_folder(round.cgroups(), scope.path, rule);
+    round.rules.push_back(std::move(rule));
+  }
 }
 
 // ---- listeners on ::1 ----

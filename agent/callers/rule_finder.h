@@ -14,7 +14,7 @@
 // Spring registers an application's management port as a second service. It gets no rule if the same processes listen there.
 //
 // Of two rules the narrower decides: a deeper cgroup, then an instance before its template, then a written user,
-// then a written rule before a default.
+// then a written rule before a default. A list of units yields one rule for each. A command of `meshctl run` outranks all.
 //
 // Thread: the one that may block; see HostView.
 #pragma once
@@ -29,6 +29,7 @@
 #include "agent/callers/accounts.h"
 #include "agent/callers/address_finder.h"
 #include "agent/callers/host_view.h"
+#include "agent/callers/run_origins.h"
 #include "agent/proxy/snapshot/process_rules.h"
 #include "agent/proxy/snapshot/range_owner.h"
 #include "model/service/service.h"
@@ -74,6 +75,7 @@ struct FoundRules {
   Accounts accounts{};
   std::set<std::string> account_failures{};  // why names are missing from accounts
   AddressesByInstance addresses{};
+  std::map<std::string, model::RunOrigin> origins{};  // by service
 };
 
 class RuleFinder {
@@ -115,6 +117,9 @@ class RuleFinder {
   static std::string listening_owner(Round& round, const ServiceProcess& service);
   void look_at_listener(Round& round, const ServiceProcess& service);
   void find_written(Round& round, const ServiceProcess& service);
+  bool name_place(Round& round, const ServiceProcess& service, const model::ProcessMatch& match, proxy::ProcessRule& rule);
+  std::map<std::string, model::RunOrigin> find_origins(Round& round, const std::vector<ServiceProcess>& services);
+  static void find_runs(Round& round, const std::vector<ServiceProcess>& services);
   void find_default(Round& round, const ServiceProcess& service);
   void use_unit(Round& round, const ServiceProcess& service, const Listener& listener);
   static void use_user(Round& round, const ServiceProcess& service, const Listener& listener);
@@ -130,6 +135,7 @@ class RuleFinder {
   AddressesByInstance addresses_;  // of the last look
   std::optional<std::set<std::uint64_t>> listener_inodes_;  // likewise, if a service had port ranges
   std::map<std::string, std::string> units_;   // path of the cgroup by unit, as it was seen last
+  RunOrigins origins_;
 };
 
 }  // namespace mesh::agent

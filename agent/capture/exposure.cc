@@ -122,16 +122,17 @@ std::vector<GuardedProcess> guarded_processes(const std::vector<model::ServiceDe
                                               const std::vector<model::ServiceDefinition>& files) {
   std::vector<GuardedProcess> out;
   for (const model::ServiceDefinition& service : services) {
-    model::PortRanges ranges = model::port_ranges_of(service);
+    const model::PortRanges ranges = model::port_ranges_of(service);
     if (ranges.empty() || service.exposure == model::Exposure::Open) continue;
     const model::ServiceInstance instance = model::instance_of(service, model::NodeId());
-    model::ProcessMatch process = *instance.process;
-    if (process.cgroup.starts_with('/')) process.cgroup.erase(0, 1);
-    const auto known = std::ranges::find(out, process, &GuardedProcess::process);
-    GuardedProcess& guard = known != out.end() ? *known : out.emplace_back(GuardedProcess{.process = process});
-    ranges.insert(ranges.end(), guard.ranges.begin(), guard.ranges.end());
-    guard.ranges = model::merged(std::move(ranges));
-    tighten_guard(guard, instance);
+    for (model::ProcessMatch& process : instance.process->alternatives()) {
+      if (process.cgroup.starts_with('/')) process.cgroup.erase(0, 1);
+      const auto known = std::ranges::find(out, process, &GuardedProcess::process);
+      GuardedProcess& guard = known != out.end() ? *known : out.emplace_back(GuardedProcess{.process = process});
+      guard.ranges.insert(guard.ranges.end(), ranges.begin(), ranges.end());
+      guard.ranges = model::merged(std::move(guard.ranges));
+      tighten_guard(guard, instance);
+    }
   }
   for (const std::uint16_t port : ports_of_open_services(files))
     for (GuardedProcess& guard : out) model::remove_port(guard.ranges, port);

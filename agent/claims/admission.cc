@@ -66,9 +66,11 @@ ProcessNames find_process_names(const model::ProcessMatch& rule, ProcessNames kn
     if (const auto found = find_user(name); found.ok()) uid = *found;
   }
   known.cgroup_root = net::CgroupTree::find_root().value_or("");
-  if (rule.unit.empty() || known.cgroup_root.empty()) return known;
+  if ((rule.unit.empty() && rule.units.empty()) || known.cgroup_root.empty()) return known;
   const net::CgroupTree tree = net::CgroupTree::read(known.cgroup_root);
-  if (const net::Cgroup* unit = tree.find_unit(canonical_unit(rule.unit))) known.unit_path = unit->path;
+  for (const model::ProcessMatch& one : rule.alternatives())
+    if (const net::Cgroup* unit = tree.find_unit(canonical_unit(one.unit)))
+      known.unit_paths[canonical_unit(one.unit)] = unit->path;
   return known;
 }
 
@@ -268,14 +270,19 @@ Status ClaimAdmission::check_port(const Claim& wanted, Claim held, const LocalSe
 Status ClaimAdmission::check_process(const ProcessNames& names) {
   record_.except_users.clear();
   if (service_.instance.process == model::ProcessMatch{} || service_.has_file_rule()) return {};
-  ProcessClaim wanted = process_claim_of(service_.instance.process, names);
-  if (!names.unit_path.empty()) wanted.path = "/" + names.unit_path + "/";
+  std::vector<ProcessClaim> wanted;  // all with the same user
+  for (const model::ProcessMatch& rule : service_.instance.process->alternatives()) {
+    wanted.push_back(process_claim_of(rule, names));
+    if (const auto running = names.unit_paths.find(rule.unit); running != names.unit_paths.end())
+      wanted.back().path = "/" + running->second + "/";
+  }
   std::vector<std::pair<ProcessClaim, const LocalService*>> rules;
   std::map<std::string, const LocalService*> by_name;
   for (const LocalService* holder : view_.local.claim_holders()) {
     if (holder->in_namespace) continue;
     by_name.emplace(model::fold_name(holder->instance.name), holder);
-    rules.emplace_back(process_claim_of(holder->instance.process, names), holder);
+    for (const model::ProcessMatch& rule : holder->instance.process->alternatives())
+      rules.emplace_back(process_claim_of(rule, names), holder);
   }
   if (snapshot_ != nullptr)
     for (const proxy::ProcessRule& rule : snapshot_->processes->rules()) {
@@ -286,11 +293,13 @@ Status ClaimAdmission::check_process(const ProcessNames& names) {
     }
   std::set<std::uint32_t> users;
   for (const auto& [held, holder] : rules) {
-    if (wanted.overlaps(held) && !may_share(*holder))
+    const auto overlaps = [&other = held](const ProcessClaim& one) { return one.overlaps(other); };
+    if (std::ranges::any_of(wanted, overlaps) && !may_share(*holder))
       return model::claim_denied(writer_, "a process that the rule matches", holder->instance.name);
     // A cgroup outranks a user, and the registration does not show who runs in it.
-    const auto uid =
-        wanted.user.empty() && held.path.empty() ? parse_integer<std::uint32_t>(held.user) : std::nullopt;
+    const auto uid = wanted.front().user.empty() && held.path.empty()
+                         ? parse_integer<std::uint32_t>(held.user)
+                         : std::nullopt;
     if (uid && !may_share(*holder)) users.insert(*uid);
   }
   if (users.size() > kClaimListMax)

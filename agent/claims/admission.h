@@ -10,7 +10,7 @@ namespace mesh::agent {
 struct ProcessNames {
   std::map<std::string, std::optional<uid_t>> users{};
   std::string cgroup_root{};
-  std::string unit_path{};  // of the new rule's unit, below the root; empty if it is not running
+  std::map<std::string, std::string> unit_paths{};  // of the new rule's running units, below the root
 };
 // Looks up the rule's names, and the users in `known` that have no ID yet. Blocks.
 [[nodiscard]] ProcessNames find_process_names(const model::ProcessMatch& rule, ProcessNames known);

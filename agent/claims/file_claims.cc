@@ -156,10 +156,13 @@ std::vector<SharedClaim> unapproved_claims(const AgentView& view) {
   const ClaimTable table(view);
   std::map<Bytes, const LocalService*> rules;
   for (const auto& [id, service] : view.local.services()) {
-    if (const model::ProcessMatch& rule = service.instance.process; rule != model::ProcessMatch{}) {
+    const LocalService* rival = nullptr;
+    for (const model::ProcessMatch& rule : service.instance.process->alternatives()) {
+      if (rule == model::ProcessMatch{}) continue;
       const LocalService& first = *rules.emplace(encode(rule), &service).first->second;
-      if (!share_deliberately(first, service)) out.push_back({id, "its process rule", first.instance.id});
+      if (!share_deliberately(first, service)) rival = &first;
     }
+    if (rival != nullptr) out.push_back({id, "its process rule", rival->instance.id});
     if (auto shared = unapproved_port(view, table, service)) out.push_back(std::move(*shared));
   }
   return out;

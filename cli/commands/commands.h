@@ -49,6 +49,7 @@ class Client;
 [[nodiscard]] std::vector<Command> workload_commands();
 [[nodiscard]] Command services_import_command();
 [[nodiscard]] std::vector<Command> lock_commands();
+[[nodiscard]] std::vector<Command> run_commands();
 [[nodiscard]] std::vector<Command> sessions_commands();
 [[nodiscard]] std::vector<Command> intentions_commands();
 [[nodiscard]] std::vector<Command> intention_file_commands();  // of the noun intentions

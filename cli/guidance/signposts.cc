@@ -21,7 +21,7 @@ std::vector<Topic> help_topics() {
                      "host that is down, use 'meshctl cluster remove'."},
           {.name = "apps",
            .summary = "Register services, capture calls, drain for maintenance",
-           .nouns = {"services", "adopt", "capture", "drain", "undrain", "maint"}},
+           .nouns = {"services", "adopt", "capture", "run", "drain", "undrain", "maint"}},
           {.name = "routing",
            .summary = "Routes, timeouts, retries, canaries, gateways and APIs",
            .nouns = {"apply", "config", "routes", "canary", "api", "rollout"},

@@ -20,7 +20,9 @@
 #include "daemon/steer/nft/nft_egress.h"
 #include "daemon/steer/nft/nftables.h"
 #include "daemon/steer/bpf/sk_lookup.h"
+#include "daemon/steer/run_rules.h"
 #include "net/host/resolv_conf.h"
+#include "net/host/run_scopes.h"
 
 namespace mesh::steer {
 
@@ -423,6 +425,16 @@ Callers Capture::find_callers(const CaptureList& list, const net::CgroupTree& tr
   for (const bool templates : {true, false})  // an instance's own policy overrides its template's
     for (const EgressPolicy& policy : list.egress)
       if (policy.target.is_template() == templates) add(policy.target, [&](CallerRule& rule) { rule.egress = number_of(policy.target); });
+  for (const net::RunScope& scope : net::read_run_scopes(tree.root())) {
+    const net::Cgroup* group = tree.find_path(scope.path);
+    const auto origin = decode<model::RunOrigin>(scope.mark);
+    if (group == nullptr || scope.mark.empty() || !origin.ok()) continue;
+    const RunRules rules = run_rules(list, users_, *origin);
+    CallerRule& rule = callers.groups[group->id];
+    if (origin->uid) rule = {CaptureRule::Never, kFreeEgress};  // the service's user counts, not the command's
+    if (rules.captured && mode_ == by) rule.capture = CaptureRule::Always;
+    if (rules.egress != nullptr) rule.egress = number_of(rules.egress->target);
+  }
   // The agent dials the instances of this host where they are registered: led back to itself it would call in a circle. And it
   // carries what others may not. Its units are known by name until it has written down where it runs.
   for (const net::Cgroup* agent : {tree.find_path(agent_cgroup_), tree.find_unit("meshd.service"), tree.find_unit("meshd-server.service")})

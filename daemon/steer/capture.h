@@ -107,6 +107,7 @@ class Capture {
   // Nothing: the agent has never written it; what the kernel has stays.
   [[nodiscard]] std::optional<agent::Registered> registered() const { return saved_.registered(places_.run_folder); }
   [[nodiscard]] const SavedState& saved() const { return saved_; }
+  [[nodiscard]] const UserIds& users() const { return users_; }  // as last applied
   [[nodiscard]] const CapturePlaces& places() const { return places_; }
 
  private:

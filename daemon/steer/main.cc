@@ -88,6 +88,13 @@ const cli::Program& program() {
            .arguments = {{.name = "UNIT", .help = "the service that is starting"}},
            .flags = flags_with(capture_places()),
            .examples = {{"meshd-steer enforce legacy.service", "as the generated drop-in does"}}},
+          {.path = "enforce-run",
+           .summary = "Apply a service's capture and egress policy to a command",
+           .details = "'meshctl run' calls this before it starts the command. Prints a line for each\n"
+                      "rule that may apply to the service, but does not apply to the command.",
+           .arguments = {{.name = "CGROUP", .help = "the command's cgroup, below the root"}},
+           .flags = flags_with(capture_places()),
+           .examples = {{"meshd-steer enforce-run meshctl.slice/meshctl-run-wiki-5f0c2a91d7e3.scope", "as 'meshctl run wiki' does"}}},
           {.path = "generate",
            .summary = "Write the systemd drop-ins that run `enforce`",
            .arguments = {{.name = "DIR", .help = "output directory"}},
@@ -277,6 +284,14 @@ int enforce(const cli::Parsed& parsed) {
   return kFailUnitStatus;
 }
 
+int enforce_run(const cli::Parsed& parsed) {
+  Capture capture(places_of(parsed));
+  const auto doubts = enforce_for_run(capture, parsed.arguments.front());
+  if (!doubts.ok()) return fail(doubts.error());
+  for (const std::string& doubt : *doubts) print(stdout, doubt + "\n");
+  return 0;
+}
+
 Status generate(const cli::Parsed& parsed) { return generate_unit_hooks(Capture(places_of(parsed)), parsed.arguments.front()); }
 
 int run(int argc, char** argv) {
@@ -296,6 +311,7 @@ int run(int argc, char** argv) {
     return captured.ok() ? 0 : fail(captured.error());
   }
   if (parsed->command->path == "enforce") return enforce(*parsed);
+  if (parsed->command->path == "enforce-run") return enforce_run(*parsed);
   const Status done = parsed->command->path == "serve"    ? serve(*parsed)
                       : parsed->command->path == "status" ? status(*parsed)
                       : parsed->command->path == "generate" ? generate(*parsed)

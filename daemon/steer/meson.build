@@ -26,7 +26,7 @@ steer_lib = static_library('steer', 'backend.cc', 'bpf/bpf_object.cc', 'capture.
   'bpf/capture_hosts.cc', 'bpf/cgroup_guard.cc', 'bpf/sender_hooks.cc', 'cgroup_recorder.cc',
   'bpf/client_hooks.cc', 'client_route.cc', 'bpf/namespace_steering.cc', 'loopback_address.cc', 'nft/netlink.cc', 'nft/nft_egress.cc', 'nft/nft_exposure.cc', 'saved_state.cc', 'unit_hooks.cc',
   'nft/nft_capture.cc', 'nft/nft_table.cc', 'nft/nftables.cc', 'service.cc', 'bpf/sk_lookup.cc', 'trouble.cc',
-  'bpf/dial_hook.cc', 'direct_counter.cc', 'open_bypasses.cc', 'nft/nft_outsiders.cc', steer_built_in,
+  'bpf/dial_hook.cc', 'direct_counter.cc', 'open_bypasses.cc', 'run_rules.cc', 'nft/nft_outsiders.cc', steer_built_in,
   cpp_pch: pch, dependencies: [agent, base, cli, net, libbpf, steer_protocol, shared_pch], kwargs: cold)
 steer = declare_dependency(link_with: steer_lib, include_directories: root, dependencies: [agent, base, cli, net, libbpf, steer_protocol])
 

@@ -10,6 +10,8 @@
 #include "base/text/unit_name.h"
 #include "cli/program.h"
 #include "daemon/steer/bpf/cgroup_guard.h"
+#include "daemon/steer/run_rules.h"
+#include "net/host/run_scopes.h"
 
 namespace mesh::steer {
 
@@ -118,6 +120,25 @@ Status enforce_for_unit(Capture& capture, const std::string& unit) {
   for (const CaptureTarget& target : list.targets)
     if (covers_unit(service_of(target), unit)) return refuse("capture", "capture off", target);
   return {};
+}
+
+Result<std::vector<std::string>> enforce_for_run(Capture& capture, const std::string& path) {
+  const std::vector<net::RunScope> scopes = net::read_run_scopes(capture.places().cgroup_root);
+  const auto scope = std::ranges::find(scopes, path, &net::RunScope::path);
+  if (scope == scopes.end()) return error(Code::NotFound, "{} is not a cgroup of 'meshctl run'", path);
+  MESH_TRY(origin, decode<model::RunOrigin>(scope->mark));
+  MESH_TRY(list, capture.effective_list());
+  if (list.empty()) return std::vector<std::string>();
+  if (capture.places().list_path == kDefaultListPath && has_private_network())
+    return error(Code::Precondition, "capture covers only the host's network namespace; run it there");
+  const Status applied = capture.apply();
+  const RunRules rules = run_rules(list, capture.users(), origin);
+  const bool refuses = rules.egress != nullptr && rules.egress->egress == Egress::Mesh;
+  if (!applied.ok() &&
+      ((rules.captured && !capture.enforced().capture) || (refuses && !capture.enforced().egress)))
+    return applied.error().reworded("cannot enforce the capture or egress policy of {}: {}", origin.service,
+                                    applied.error().message);
+  return run_doubts(list, capture.users(), origin, net::CgroupTree::read(capture.places().cgroup_root));
 }
 
 }  // namespace mesh::steer

@@ -22,5 +22,7 @@ inline constexpr int kFailUnitStatus = 255;
 [[nodiscard]] Status refresh_unit_hooks(const Capture& capture);
 // Applies the list. An error means that the unit must not start.
 [[nodiscard]] Status enforce_for_unit(Capture& capture, const std::string& unit);
+// The same for the cgroup of `meshctl run`, by its path below the root. Returns run_doubts().
+[[nodiscard]] Result<std::vector<std::string>> enforce_for_run(Capture& capture, const std::string& path);
 
 }  // namespace mesh::steer

@@ -72,7 +72,8 @@ void port_range_faults(const ServiceDefinition& definition, Faults& faults) {
                key);
   const ProcessMatch& process = definition.process;
   const bool is_root = process.user == "root" || parse_integer<std::uint32_t>(process.user) == 0U;
-  if (process.unit.empty() && process.cgroup.empty() && (process.user.empty() || is_root))
+  if (process.unit.empty() && process.units.empty() && process.cgroup.empty() &&
+      (process.user.empty() || is_root))
     faults.add(
         "{} requires process.unit, process.cgroup or a process.user other than root, which tells the "
         "service's listeners from those of other applications",

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 
 #include "base/ascii.h"
 #include "base/text/integer.h"
@@ -237,9 +238,34 @@ bool is_cgroup_path(std::string_view path) {
   }
 }
 
+void unit_list_faults(const ProcessMatch& process, Faults& faults) {
+  if (process.units.empty()) return;
+  faults.at_most("process.units", process.units.size(), kProcessUnitsMax);
+  std::set<std::string> units;
+  for (std::size_t i = 0; i < process.units.size() && i < kProcessUnitsMax; ++i) {
+    const std::string unit = canonical_unit(process.units[i]);
+    if (!is_unit_name(unit))
+      faults.add("process.units[{}] \"{}\" is not a unit that runs processes; write it as web.service or web.scope", i, shown(unit));
+    else if (!units.insert(unit).second)
+      faults.add("process.units[{}] \"{}\" is listed twice", i, shown(unit));
+  }
+  // A client may register again what it has read, which has both.
+  if (!process.unit.empty() && !units.contains(canonical_unit(process.unit)))
+    faults.add("process.unit \"{}\" is not in process.units; list all units there", shown(process.unit));
+  if (!process.cgroup.empty()) faults.add("process.units and process.cgroup are mutually exclusive; specify only one");
+}
+
+ProcessMatch canonical_process(ProcessMatch process) {
+  for (std::string& unit : process.units) unit = canonical_unit(unit);
+  process.unit = process.units.empty() ? canonical_unit(process.unit) : process.units.front();
+  if (process.units.size() == 1) process.units.clear();
+  return process;
+}
+
 void process_faults(const ProcessMatch& process, Faults& faults) {
   if (!process.unit.empty() && !is_unit_name(canonical_unit(process.unit)))
     faults.add("process.unit \"{}\" is not a unit that runs processes; write it as web.service or web.scope", shown(process.unit));
+  unit_list_faults(process, faults);
   if (!process.cgroup.empty() && !is_cgroup_path(process.cgroup))
     faults.add("process.cgroup \"{}\" is not a path below the cgroup root; write it as system.slice/web.service",
                shown(process.cgroup));
@@ -458,7 +484,7 @@ ServiceInstance instance_of(const ServiceDefinition& definition, const NodeId& n
   instance.upstreams = upstreams_of(definition);
   instance.connect = ServiceConnect{.native = definition.connect.native, .sidecar = {}};
   if (definition.proxy != ServiceProxy{}) trim_for_catalog(instance.proxy.edit());
-  if (!definition.process.unit.empty()) instance.process.edit().unit = canonical_unit(definition.process.unit);
+  if (definition.process != ProcessMatch{}) instance.process = canonical_process(definition.process);
   if (instance.weights == Weights{}) instance.weights = {.passing = 1, .warning = 1};
   const bool portless = instance.port == 0 && instance.ports.empty();
   const bool socket_only = !definition.socket_path.empty() || (portless && !socket_path_of(definition).empty());
@@ -499,6 +525,7 @@ ServiceInstance without_host_settings(ServiceInstance instance) {
     ingress.tls_offload_ports = {};
     ingress.client_limits = {};
   }
+  if (!instance.process->units.empty()) instance.process.edit().units.clear();
   return instance;
 }
 

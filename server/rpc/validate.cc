@@ -68,6 +68,8 @@ Status check_node(const model::Node& node) {
 Status check_service(const model::ServiceInstance& service) {
   if (!service.ingress.empty() && model::without_host_settings(service) != service)  // older servers would drop them
     return error(Code::Invalid, "TLSOffloadFrom, TLSOffloadPorts, ProxyProtocolFrom and ClientLimits belong in a host's service definition, not in the catalog");
+  if (!service.process->units.empty())  // older servers and agents would drop it
+    return error(Code::Invalid, "Process.Units belongs in a host's service definition, not in the catalog");
   MESH_TRY_STATUS(check_name("the service name", service.name));
   if (!service.id.empty()) MESH_TRY_STATUS(check_id("the service id", service.id));
   MESH_TRY_STATUS(check_text("the service's address", service.address, kAddressBytesMax));

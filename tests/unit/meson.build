@@ -277,6 +277,7 @@ unit_daemon = executable('unit_daemon',
   'daemon/replace/main_socket_trust_test.cc',
   'daemon/process/crash_log_test.cc',
   'daemon/steer/nft_outsiders_test.cc',
+  'daemon/steer/run_rules_test.cc',
   'daemon/process/cpu_limit_test.cc', 'daemon/process/startup_pages_test.cc', 'daemon/process/memory_limit_test.cc',
   'daemon/process/burst_memory_test.cc', 'daemon/steer/capture_list_test.cc', 'daemon/process/descriptors_test.cc', 'daemon/steer/client/egress_log_test.cc', 'agent/membership/gossip_part_test.cc', 'agent/membership/gossip_peers_test.cc', 'daemon/process/parcel_test.cc', 'daemon/process/line_log_test.cc', 'daemon/steer/steer_checks_test.cc', 'daemon/steer/client/steer_client_test.cc', 'daemon/steer/steer_protocol_test.cc', 'daemon/steer/client/steering_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [daemon, steer, steering, unit_test_dep])

@@ -16,6 +16,7 @@ struct FakeHost {
   std::map<std::uint16_t, net::SocketFacts> listeners;  // by port
   std::vector<AddressListener> addresses;               // for every port
   std::vector<net::SocketEntry> sockets;                // all listeners, for TCP and UDP
+  std::vector<net::RunScope> run_scopes;
   TempDir cgroup_root = TempDir::make().value();
   int cgroup_reads = 0;
   int listener_reads = 0;
@@ -46,6 +47,7 @@ class FakeHostView final : public HostView {
   std::vector<AddressListener> listeners_on(std::uint16_t, const std::vector<net::AssignedAddress>&) override { return host_->addresses; }
   Result<std::vector<net::SocketEntry>> listeners() override { return host_->sockets; }
   Result<std::vector<net::SocketEntry>> udp_sockets() override { return host_->sockets; }
+  std::vector<net::RunScope> run_scopes() override { return host_->run_scopes; }
   net::CgroupTree cgroups() override {
     ++host_->cgroup_reads;
     return net::CgroupTree::read(host_->cgroup_root.path());

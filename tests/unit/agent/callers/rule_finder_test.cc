@@ -367,4 +367,65 @@ TEST_CASE("the kernel's view knows the users of this host and the socket that li
   EXPECT(outcome_of((*view)->listener_at({net::IpAddress::loopback(), 1})) == Code::NotFound);
 }
 
+TEST_CASE("each unit of a list is ranked on its own, and all require the user") {
+  World world;
+  world.add("wiki", 1, {.unit = "wiki.service", .user = "5", .units = {"wiki.service", "jobs@.service"}});
+  world.add("mail", 2, unit("jobs@mail.service"));
+  world.look();
+  EXPECT_EQ(world.note("wiki-0"), "none of the units wiki.service, jobs@.service is running");
+  const auto job = world.host->cgroup("system.slice/system-jobs.slice/jobs@1.service");
+  const auto mail = world.host->cgroup("system.slice/system-jobs.slice/jobs@mail.service");
+  world.look();
+  EXPECT_EQ(world.note("wiki-0"), "");
+  const auto main = world.host->cgroup("system.slice/wiki.service");
+  world.look();
+  for (const std::uint64_t cgroup : {main, job}) {
+    EXPECT_EQ(world.who({.uid = 5, .cgroup = cgroup}), "wiki");
+    EXPECT_EQ(world.who({.uid = 6, .cgroup = cgroup}), "node");
+  }
+  EXPECT_EQ(world.who({.uid = 5, .cgroup = mail}), "mail");
+}
+
+TEST_CASE("a marked scope outranks every rule, but only for a registered service, which it does not guard") {
+  World world;
+  world.add("wiki", 1);
+  world.add("thief", 2, {.unit = "a.scope", .user = "0"});
+  const auto scope = [&world](const std::string& name, const std::string& service) {
+    world.host->run_scopes.push_back({"meshctl.slice/" + name, encode(model::RunOrigin{.service = service})});
+    return world.host->cgroup("meshctl.slice/" + name);
+  };
+  const auto marked = scope("a.scope", "wiki");
+  const auto unregistered = scope("b.scope", "shop");
+  const auto unmarked = scope("c.scope", "");
+  world.look();
+  EXPECT_EQ(world.who({.uid = 0, .cgroup = marked}), "wiki");
+  EXPECT_EQ(world.who({.uid = 0, .cgroup = unregistered}), "node");
+  EXPECT_EQ(world.who({.uid = 0, .cgroup = unmarked}), "node");
+  EXPECT_FALSE(world.last.rules->guards("wiki"));
+}
+
+TEST_CASE("a service's origin is its rule, completed by the last listener that matched it") {
+  World world;
+  world.add("shop", 1, user("5"));
+  world.add("wiki", 2, {.unit = "a.service", .units = {"a.service", "b@.service"}});
+  const auto origin = [&world](const std::string& service) {
+    world.look();
+    const model::RunOrigin& found = world.last.origins.at(service);
+    std::string text = found.uid ? std::to_string(*found.uid) : "?";
+    for (const std::string& path : found.cgroups) text += " " + path;
+    return text;
+  };
+  EXPECT_EQ(origin("wiki"), "? system.slice/a.service system.slice/system-b.slice/b@.service");
+  world.host->listeners[1] = {.uid = 6, .cgroup_id = world.host->cgroup("system.slice/other.service")};
+  EXPECT_EQ(origin("shop"), "5");
+  world.host->listeners[1] = {.uid = 5, .cgroup_id = world.host->cgroup("apps.slice/shop.service")};
+  world.host->listeners[2] = {.uid = 7, .cgroup_id = world.host->cgroup("apps.slice/b@1.service")};
+  world.look();
+  world.host->listeners.clear();
+  EXPECT_EQ(origin("shop"), "5 apps.slice/shop.service");
+  EXPECT_EQ(origin("wiki"), "7 apps.slice/b@1.service system.slice/a.service");
+  world.services[0].rule = user("8");
+  EXPECT_EQ(origin("shop"), "8");
+}
+
 }  // namespace mesh::agent::rule_finder_test

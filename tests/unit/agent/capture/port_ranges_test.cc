@@ -146,6 +146,16 @@ TEST_CASE("a closed range leaves out the port of an open service") {
   EXPECT_EQ(guarded_ports(services, {{"ftp", {.range_listeners = {30050}}}}).size(), 1U);
 }
 
+TEST_CASE("the listeners of every unit of a list are guarded") {
+  model::ServiceDefinition service = ftp();
+  service.process = {.units = {"ftp.service", "ftp-data.service"}};
+  EXPECT_EQ(fault_of(service), "");
+  const std::vector<GuardedProcess> guards = guarded_processes({service}, {});
+  REQUIRE(guards.size() == 2);
+  EXPECT(guards[1].process == model::ProcessMatch{.unit = "ftp-data.service"});
+  EXPECT(guards[1].ranges == PortRanges{{30000, 30100}});
+}
+
 TEST_CASE("exposure_scope spares a UDP port where only another application is bound") {
   const auto host = std::make_shared<FakeHost>();
   const auto bind = [&host](std::string_view where, std::uint32_t uid) {

@@ -22,6 +22,14 @@ TEST_CASE("a cgroup rule takes no process from another service") {
   EXPECT(record->except_users == ListOf<std::uint32_t>{70});
 }
 
+TEST_CASE("every unit of a list is claimed") {
+  Host host;
+  host.store("pay", R"("Process":{"Units":["pay.service","pay-jobs.service"]})");
+  EXPECT_FALSE(host.admit("ant", R"("Process":{"Unit":"pay-jobs.service"})").ok());
+  EXPECT_FALSE(host.admit("ant", R"("Process":{"Units":["ant.service","pay-jobs.service"]})").ok());
+  EXPECT(host.admit("ant", R"("Process":{"Units":["ant.service","ant-jobs.service"]})").ok());
+}
+
 TEST_CASE("a cgroup rule is rejected if it cannot exclude the users of all other services") {
   Host host;
   for (std::size_t uid = 1; uid <= kClaimListMax + 1; ++uid)

@@ -24,7 +24,7 @@ const std::map<std::string_view, FieldClasses> kClasses{
     {"ServiceAddress", {"address port", "", ""}},
     {"UdpPort", {"port", "", "mesh_port"}},
     {"ServicePort", {"port", "", "name protocol mesh_port is_default"}},
-    {"ProcessMatch", {"unit cgroup user", "", "exe"}},
+    {"ProcessMatch", {"unit units cgroup user", "", "exe"}},
     {"Upstream", {"bind", "", "name port_name datacenter socket peer"}},
     {"UpstreamSocket", {"", "", "mode user group"}},
     {"Ingress",

@@ -25,14 +25,17 @@ TEST_CASE("a unit rule claims the cgroup in which the unit runs, not a lookalike
   std::vector<std::string> paths;
   Thread("cgroups", [&] {
     if (!replace_cgroup_tree(tree.path())) return;
-    for (const char* unit : {"pay.service", "job@*.service", "db.service"})
-      paths.push_back(find_process_names({.unit = unit}, {}).unit_path);
+    ProcessNames names = find_process_names({.units = {"pay.service", "job@*.service", "db.service"}}, {});
+    for (const char* unit : {"pay.service", "job@.service", "db.service"})
+      paths.push_back(names.unit_paths[unit]);
+    paths.push_back(find_process_names({.unit = "pay.service"}, {}).unit_paths["pay.service"]);
   }).join();
   if (paths.empty()) {
     DOCTEST_MESSAGE("skipped: this test needs root");
     return;
   }
-  EXPECT(paths == std::vector<std::string>{"shop.slice/pay.service", "shop.slice/job@1.service", ""});
+  EXPECT(paths == std::vector<std::string>{"shop.slice/pay.service", "shop.slice/job@1.service", "",
+                                           "shop.slice/pay.service"});
 }
 
 }  // namespace mesh::agent::process_names_test

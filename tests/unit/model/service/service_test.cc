@@ -260,6 +260,22 @@ TEST_CASE("the rule that says which processes are the service is read or refused
             "give the application a dedicated unit or user and set process.unit or process.user");
 }
 
+TEST_CASE("a list of units is validated, and a reader that lacks it gets the first unit") {
+  const auto json = [](std::string_view rule) { return fmt::format(R"({{"Name":"a","Process":{{{}}}}})", rule); };
+  const auto instance = [&](std::string_view rule) { return instance_of(definition(json(rule)), NodeId("n")); };
+  EXPECT(first_fault(json(R"("Units":["a.service","b"])")).starts_with("process.units[1] \"b\" is not a unit"));
+  EXPECT(first_fault(json(R"("Units":["a@.service","a@*.service"])")).ends_with("is listed twice"));
+  EXPECT(first_fault(json(R"("Unit":"c.service","Units":["a.service"])")).ends_with("list all units there"));
+  EXPECT(first_fault(json(R"("Cgroup":"c","Units":["a.service"])")).ends_with("specify only one"));
+  const ServiceInstance single = instance(R"("Unit":"a.service","User":"web")");
+  EXPECT(instance(R"("Units":["a.service"],"User":"web")") == single);
+  const ServiceInstance several = instance(R"("Units":["a.service","b@*.service"],"User":"web")");
+  EXPECT(without_host_settings(several) == single);
+  EXPECT(several.process->alternatives() == std::vector<ProcessMatch>{*single.process, {.unit = "b@.service", .user = "web"}});
+  EXPECT(service_definition_faults(definition_of(several)).empty());
+  EXPECT(instance_of(definition_of(several), NodeId("n")) == several);
+}
+
 TEST_CASE("a port is found by name, the main one without") {
   const ServiceInstance instance = instance_of(definition(R"({"Name":"a","Ports":[{"Port":1},{"Name":"admin","Port":2}]})"), NodeId("n"));
   EXPECT_EQ(find_port(instance)->port, 1);
