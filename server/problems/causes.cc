@@ -84,16 +84,14 @@ class SymptomDiagnosis {
                                     mistyped_->source, mistyped_->destination, symptom_.source, service_);
       problem_.named_services.insert(problem_.named_services.end(),
                                      {mistyped_->source, mistyped_->destination});
-      add_name(problem_.named_kinds, "intention");
+      problem_.named_kinds.push_back("intention");
     }
     add_general_actions();
     return std::move(problem_);
   }
 
  private:
-  [[nodiscard]] Factor factor(model::TrafficDimension by) const {
-    return common_factor(symptom_.breakdown, symptom_.kind, by);
-  }
+  [[nodiscard]] Factor factor(model::TrafficDimension by) const { return symptom_.factor(by); }
   [[nodiscard]] const model::Catalog& catalog() const { return context_.input.catalog; }
   [[nodiscard]] std::string instance_text() const {
     const model::FindingSubject subject = model::instance_subject(instance_.value);
@@ -176,7 +174,7 @@ class SymptomDiagnosis {
     }
     if (problem_.rule == "unreachable-peer") problem_.id = "peer " + peer;
     routes_ = !network;
-    add_name(problem_.named_kinds, "peering");
+    problem_.named_kinds.push_back("peering");
     if (known)
       problem_.actions.push_back(
           command_action("Check the link and the imported services.", "peer show", peer));
@@ -221,7 +219,7 @@ class SymptomDiagnosis {
                                         : model::is_peer_key(service_) ? service_
                                                                        : "*");
       problem_.named_nodes.insert(problem_.named_nodes.end(), {host, found.node});
-      if (model::is_peer_key(host)) add_name(problem_.named_kinds, "peering");
+      if (model::is_peer_key(host)) problem_.named_kinds.push_back("peering");
       problem_.cause += fmt::format(" A probe from {} tested {}.", found.node, probe.what);
       if (probe.fix.empty()) return;  // it is only evidence
       problem_.actions.insert(problem_.actions.begin(),
@@ -771,8 +769,8 @@ class SymptomDiagnosis {
   const Symptom& symptom_ = located_.symptom;
   const Hop& hop_ = located_.hop();
   const std::string& service_ = symptom_.destination;
-  FailureReason reason_ = hop_.cue == Cue::Absence ? failure_reason(std::string(model::kLookupFailedReason))
-                                                   : main_reason(symptom_);
+  FailureReason reason_ =
+      hop_.cue == Cue::Absence ? failure_reason(std::string(model::kLookupFailedReason)) : symptom_.reason();
   Factor instance_ = factor(Instance);
   Factor host_ = factor(Host);
   Factor caller_host_ = factor(CallerHost);

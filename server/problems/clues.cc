@@ -13,8 +13,8 @@ constexpr std::size_t kClueDetailsMax = 4;
 
 bool looks_overloaded(const LocatedSymptom& located) {
   const Symptom& symptom = located.symptom;
-  const std::string status = common_factor(symptom.breakdown, symptom.kind, TrafficDimension::Status).value;
-  return located.hop().waits || main_reason(symptom).has(ReasonTrait::Overload) ||
+  const std::string status = symptom.factor(TrafficDimension::Status).value;
+  return located.hop().waits || symptom.reason().has(ReasonTrait::Overload) ||
          is_among(status, "429 503 grpc-8 grpc-14");
 }
 
@@ -106,11 +106,10 @@ std::optional<Clue> changed_neighbor(const LocatedSymptom& located, const CauseC
 
 std::vector<Clue> find_clues(const LocatedSymptom& located, const CauseContext& context) {
   const Symptom& symptom = located.symptom;
-  const FailureReason reason = main_reason(symptom);
+  const FailureReason reason = symptom.reason();
   if (symptom.silent || (!reason.empty() && !reason.has(ReasonTrait::Timeout | ReasonTrait::Overload)))
     return {};
-  const bool one_instance =
-      common_factor(symptom.breakdown, symptom.kind, TrafficDimension::Instance).stands_out;
+  const bool one_instance = symptom.factor(TrafficDimension::Instance).stands_out;
   std::vector<Clue> clues;
   for (const std::optional<Clue>& clue :
        {added_load(located, context),
@@ -140,7 +139,7 @@ void account_for_dependencies(model::Problem& problem, const LocatedSymptom& loc
     const bool timed = before.figures().time && (now.figures().time || stopped);
     const bool measured =
         hop.waits ? timed : pair->second.http || now.replies > 0 || (before.replies > 0 && stopped);
-    const bool fails = now.error_share() > 2 * before.error_share() || change.added_error_replies() > 0;
+    const bool fails = change.fails_more();
     if (hop.waits && now.figures().time && requests > 0 && rate > 2 * usual_rate &&
         added >= hop.change.added_wait() / 4) {
       problem.cause += usual_rate == 0

@@ -11,18 +11,19 @@ namespace {
 
 model::Problem server_problem(const model::ServerStatus& server, bool down, WallTime now) {
   const std::string& name = server.name;
+  const WallTime since = now - (down ? server.last_contact : server.stalled_for).value_or(Duration{});
   model::Problem problem =
-      down ? basic_problem(
+      down ? cluster_problem(
                  "cluster/server/" + name, "server-down", fmt::format("Server {} is down", name),
-                 "The leader has no contact with it. Its process has stopped, or its network has failed.")
-           : basic_problem("cluster/server-behind/" + name, "server-behind",
-                           fmt::format("Server {} is behind the leader", name),
-                           "It lacks committed changes, so its host uses an outdated catalog and intentions. "
-                           "Its disk may hang, or it is still receiving a snapshot or repairing its log.");
-  problem.kind = "cluster";
+                 "The leader has no contact with it. Its process has stopped, or its network has failed.",
+                 since)
+           : cluster_problem(
+                 "cluster/server-behind/" + name, "server-behind",
+                 fmt::format("Server {} is behind the leader", name),
+                 "It lacks committed changes, so its host uses an outdated catalog and intentions. "
+                 "Its disk may hang, or it is still receiving a snapshot or repairing its log.",
+                 since);
   problem.node = name;
-  const std::optional<Duration> lasted = down ? server.last_contact : server.stalled_for;
-  problem.since = std::chrono::floor<seconds>(now - lasted.value_or(Duration{}));
   return problem;
 }
 
@@ -116,14 +117,13 @@ void add_cluster_problems(std::vector<model::Problem>& problems, std::span<const
 
 std::optional<model::Problem> reap_pause_problem(const ReapPause& pause, WallTime now) {
   if (pause.lasted < kReapPauseReportedAfter || pause.waiting == 0) return std::nullopt;
-  model::Problem problem = basic_problem(
+  model::Problem problem = cluster_problem(
       "cluster/reaping-paused", "reaping-paused", "Reaping is paused",
       fmt::format(
           "The leader cannot reach {} of {} hosts, which could be a network partition. Until at least "
           "half are reachable, it reaps only hosts that stopped cleanly.",
-          pause.unreachable, pause.unreachable + pause.reachable));
-  problem.kind = "cluster";
-  problem.since = std::chrono::floor<seconds>(now - pause.lasted);
+          pause.unreachable, pause.unreachable + pause.reachable),
+      now - pause.lasted);
   problem.actions = {
       command_action("See which hosts have failed. If they still run, restore their network.", "members"),
       advice_action(
@@ -140,10 +140,13 @@ std::vector<model::GatewayCertificate> certificate_states(const model::Catalog& 
   });
 }
 
-void CertificateProblems::add_to(std::vector<model::Problem>& problems,
-                                 std::span<const model::GatewayCertificate> certificates, WallTime now) {
+void add_certificate_problems(std::vector<model::Problem>& problems,
+                              std::span<const model::GatewayCertificate> certificates, WallTime now) {
   for (const auto severity : {model::ProblemSeverity::Critical, model::ProblemSeverity::Warning}) {
-    model::Problem problem{.severity = severity, .kind = "cluster", .rule = "certificate"};
+    const bool unusable = severity == model::ProblemSeverity::Critical;
+    model::Problem problem = cluster_problem(unusable ? "certificates/unusable" : "certificates/expiring",
+                                             "certificate", "", "", now);
+    problem.severity = severity;
     std::vector<std::string> names;
     for (const model::GatewayCertificate& certificate : certificates) {
       if (certificate_severity(certificate) != severity) continue;
@@ -152,15 +155,9 @@ void CertificateProblems::add_to(std::vector<model::Problem>& problems,
           certificate_evidence(certificate);
       for (const std::string& gateway : certificate.gateways) add_name(problem.services, gateway);
     }
-    if (names.empty()) {
-      since_.erase(severity);
-      continue;
-    }
-    const bool unusable = severity == model::ProblemSeverity::Critical;
-    problem.id = unusable ? "certificates/unusable" : "certificates/expiring";
-    problem.title = unusable ? "No usable gateway certificate for " + name_list(names)
-                             : "No renewed gateway certificate for " + name_list(names);
-    problem.since = since_.emplace(severity, std::chrono::floor<seconds>(now)).first->second;
+    if (names.empty()) continue;
+    problem.title =
+        fmt::format("No {} gateway certificate for {}", unusable ? "usable" : "renewed", name_list(names));
     problem.actions = {command_action("Check the certificates.", "https list"),
                        advice_action("Fix the cause of a failed order and run 'meshctl https renew HOST', or "
                                      "replace an inline certificate.")};
@@ -169,22 +166,20 @@ void CertificateProblems::add_to(std::vector<model::Problem>& problems,
   }
 }
 
-void AclCapacityProblem::add_to(std::vector<model::Problem>& problems, const model::Catalog& catalog,
-                                WallTime now) {
+void add_acl_capacity_problem(std::vector<model::Problem>& problems, const model::Catalog& catalog,
+                              WallTime now) {
   const AclUsage usage = acl_usage(catalog, now);
-  if (usage.percent() < kAclWarningShare) return since_.reset();
-  if (!since_) since_ = std::chrono::floor<seconds>(now);
-  model::Problem& problem = problems.emplace_back(basic_problem(
+  if (usage.percent() < kAclWarningShare) return;
+  model::Problem& problem = problems.emplace_back(cluster_problem(
       "cluster/acl-capacity", "acl-capacity",
       fmt::format("ACL objects use {}% of their capacity", usage.percent()),
       fmt::format(
           "The limit is {} tokens, policies and roles, or {} MiB. At {}%, logins without MaxTokenTTL fail.",
-          model::kAclObjectsMax, model::kAclBytesMax >> 20, model::kAclLoginsShare)));
+          model::kAclObjectsMax, model::kAclBytesMax >> 20, model::kAclLoginsShare),
+      now));
   // The last login that fits may leave the total just below its share.
   if (usage.percent() + 1 >= model::kAclLoginsShare && !usage.permanent_logins.empty())
     problem.severity = model::ProblemSeverity::Critical;
-  problem.kind = "cluster";
-  problem.since = *since_;
   problem.actions.push_back(command_action("Find unused tokens, and delete them.", "acl token list"));
   const auto most =
       std::ranges::max_element(usage.permanent_logins, {}, [](const auto& entry) { return entry.second; });
@@ -193,6 +188,12 @@ void AclCapacityProblem::add_to(std::vector<model::Problem>& problems, const mod
       fmt::format("The auth method {} has issued {} tokens that never expire.", most->first, most->second));
   problem.actions.push_back(advice_action(
       fmt::format("Set MaxTokenTTL on the auth method {}, or make its clients log out.", most->first)));
+}
+
+void keep_starts(std::vector<model::Problem>& problems, ProblemStarts& starts) {
+  ProblemStarts earlier = std::exchange(starts, {});
+  for (model::Problem& problem : problems)
+    starts[problem.id] = problem.since = earlier.try_emplace(problem.id, problem.since).first->second;
 }
 
 }  // namespace mesh::server

@@ -26,24 +26,17 @@ inline constexpr Duration kReapPauseReportedAfter = seconds(20);
 [[nodiscard]] std::vector<model::GatewayCertificate> certificate_states(const model::Catalog& catalog,
                                                                         WallTime now);
 
-class CertificateProblems {
- public:
-  // Adds one problem for all unusable certificates, and one for those that are about to become so.
-  void add_to(std::vector<model::Problem>& problems, std::span<const model::GatewayCertificate> certificates,
-              WallTime now);
-
- private:
-  std::map<model::ProblemSeverity, WallTime> since_;  // of the current problems
-};
+// Adds one problem for all unusable certificates, and one for those that are about to become so.
+void add_certificate_problems(std::vector<model::Problem>& problems,
+                              std::span<const model::GatewayCertificate> certificates, WallTime now);
 
 inline constexpr std::size_t kAclWarningShare = 75;  // percent of either limit
 
-class AclCapacityProblem {
- public:
-  void add_to(std::vector<model::Problem>& problems, const model::Catalog& catalog, WallTime now);
+void add_acl_capacity_problem(std::vector<model::Problem>& problems, const model::Catalog& catalog,
+                              WallTime now);
 
- private:
-  std::optional<WallTime> since_;
-};
+// A condition has no start of its own, so each problem keeps the one with which it was first listed.
+using ProblemStarts = std::map<std::string, WallTime>;  // by ID
+void keep_starts(std::vector<model::Problem>& problems, ProblemStarts& starts);
 
 }  // namespace mesh::server

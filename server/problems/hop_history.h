@@ -61,6 +61,9 @@ struct HopChange {
   [[nodiscard]] bool is_lossy() const;
   // Per second; zero unless they are well above their usual share.
   [[nodiscard]] float added_error_replies() const;
+  [[nodiscard]] bool fails_more() const {
+    return now.error_share() > 2 * before.error_share() || added_error_replies() > 0;
+  }
 };
 
 class HopHistory {

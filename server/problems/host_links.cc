@@ -145,9 +145,7 @@ std::optional<model::Problem> HostLinks::lossiest(const std::set<std::string>& h
 
 void HostLinks::note_blocked(const Breakdown& calls) {
   const SymptomKind kind = calls.total.errors >= 1 ? SymptomKind::Errors : SymptomKind::Retried;
-  if (!failure_reason(common_factor(calls, kind, model::TrafficDimension::Reason).value)
-           .has(ReasonTrait::Network))
-    return;
+  if (!calls.reason(kind).has(ReasonTrait::Network)) return;
   for (const SliceTally& to : calls.slices) {
     if (to.dimension != model::TrafficDimension::Host || to.errors + to.retried < 1) continue;
     for (const SliceTally& from : calls.slices) {

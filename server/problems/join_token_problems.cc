@@ -97,9 +97,8 @@ std::optional<model::Problem> join_token_problem(const JoinTokenUsage& usage,
   else if (token.expires_at <= now)
     cause = fmt::format("It expired at {}, so new hosts cannot join with it.",
                         whole_second_text(token.expires_at));
-  model::Problem problem = basic_problem("cluster/join-token/" + token.id, "join-token",
-                                         fmt::format("Join token {} {}", token.id, condition), cause);
-  problem.kind = "cluster";
+  model::Problem problem = cluster_problem("cluster/join-token/" + token.id, "join-token",
+                                           fmt::format("Join token {} {}", token.id, condition), cause, now);
   if (rejected != nullptr) {
     if (is_in_ongoing_use(usage)) problem.severity = model::ProblemSeverity::Critical;
     problem.evidence.push_back(fmt::format("Joins that the leader rejected: {}, the latest at {}.",
@@ -140,12 +139,7 @@ void JoinTokenProblems::add_to(std::vector<model::Problem>& problems, const Stat
   }
   std::ranges::stable_sort(found, std::greater(), &model::Problem::severity);
   found.resize(std::min(found.size(), kJoinTokenProblemsMax));
-  auto earlier = std::exchange(since_, {});
-  for (model::Problem& problem : found) {
-    problem.since = earlier.try_emplace(problem.id, std::chrono::floor<seconds>(now)).first->second;
-    since_.emplace(problem.id, problem.since);
-    problems.push_back(std::move(problem));
-  }
+  std::ranges::move(found, std::back_inserter(problems));
 }
 
 }  // namespace mesh::server

@@ -2,9 +2,7 @@
 // (docs/reference/problems.md). No I/O; one thread at a time.
 #pragma once
 
-#include <map>
 #include <memory>
-#include <string>
 #include <vector>
 
 #include "model/problems/problem.h"
@@ -39,7 +37,6 @@ class JoinTokenProblems {
   model::RowTable<model::JoinToken> tokens_;  // from which `usages_` was computed
   WallTime refreshed_{};
   std::vector<JoinTokenUsage> usages_;
-  std::map<std::string, WallTime> since_;  // of the current problems, by their ID
 };
 
 }  // namespace mesh::server

@@ -403,7 +403,6 @@ Symptom PairWindow::describe(SymptomKind kind) const {
   const bool recurs = errors && course.lasting >= 0.1F && now_ - course.latest < kLastingPeriod / 2;
   Symptom out{.kind = kind,
               .confirmed = course.confirmed(),
-              .ended = !course.confirmed() && course.streak == 0,
               .critical = (course.raised && course.critical) || recurs,
               .restart_like = errors && restart_like_,
               .tcp = !http,
@@ -431,10 +430,6 @@ Symptom PairWindow::describe_turns(SymptomKind kind, StepRange range) const {
           .breakdown = odd_turns_};
 }
 
-FailureReason PairWindow::reason() const {
-  return failure_reason(common_factor(bad_calls_, Errors, TrafficDimension::Reason).value);
-}
-
 std::optional<std::string> PairWindow::silent_part(WallTime step) const {
   for (const auto& [instance, flow] : flows_)
     if (flow.was_silent(step)) return instance;
@@ -451,7 +446,6 @@ std::vector<Symptom> PairWindow::symptoms() const {
     const bool retries = bad_calls_.total.retried > bad_calls_.total.errors;
     Symptom& out = found.emplace_back(describe(outlier->slice.slow > 0 ? Slow : retries ? Retried : Errors));
     out.confirmed = out.instance_outage = true;
-    out.ended = false;
     out.restart_like = out.kind != Slow && (retries || restart_like_);
     out.since = outlier->since;
     if (std::exchange(out.latest, outlier->latest) != outlier->latest || retries) out.recent = last_outlier_;

@@ -28,7 +28,6 @@ class PairWindow {
   [[nodiscard]] Symptom describe_turns(SymptomKind kind, StepRange range) const;
   [[nodiscard]] bool is_bad_now(SymptomKind kind) const { return episode(kind).latest == now_; }
   [[nodiscard]] const Breakdown& breakdown() const { return bad_calls_; }
-  [[nodiscard]] FailureReason reason() const;
   // The instance that had stopped responding at about that step; empty for all.
   [[nodiscard]] std::optional<std::string> silent_part(WallTime step) const;
   [[nodiscard]] std::size_t slice_count() const {

@@ -171,7 +171,7 @@ struct ProblemFinder::State {
   // Whether the cause was a restart, or ended when its instance recovered or was removed.
   [[nodiscard]] bool is_settled(const Symptom& root, const Symptom& effect, const ProblemInput& input) const {
     const auto brief = [](const Symptom& symptom) { return symptom.latest - symptom.since < kRestartEcho; };
-    if (root.ended) return true;
+    if (!root.confirmed && root.recovering) return true;
     const bool calm = last_step >= std::max(root.latest, effect.latest) + model::kTrafficStep * 2;
     if (root.restart_like) {
       // The echo of a dependency's restart is no more a problem than the restart.
@@ -183,8 +183,8 @@ struct ProblemFinder::State {
     if (!root.instance_outage || model::is_peer_key(root.destination)) return false;
     for (const model::ProblemEvent& event : input.events)  // a new route may avoid the instance
       if (event.name == root.destination && event.time > root.latest && calm) return true;
-    const model::FindingSubject bad = model::instance_subject(
-        common_factor(root.breakdown, root.kind, model::TrafficDimension::Instance).value);
+    const model::FindingSubject bad =
+        model::instance_subject(root.factor(model::TrafficDimension::Instance).value);
     // A failing check is reported on its own schedule.
     return !bad.instance.empty() &&
            (checks.outage_of(root.destination, bad.node) != nullptr ||
@@ -231,7 +231,7 @@ struct ProblemFinder::State {
       const bool goes_on = symptom.latest == last_step && is_listed(root.destination);
       if (symptom.lasting == 0 && !goes_on && is_settled(root, symptom, input)) continue;
       if (group == nullptr) {
-        const FailureReason reason = main_reason(root);
+        const FailureReason reason = root.reason();
         const bool per_caller = reason.has(ReasonTrait::Denial) || reason.code == ReasonCode::UpstreamLimit;
         group = &groups[fmt::format("{} {} {} {} {}", root.destination, static_cast<int>(root.kind),
                                     static_cast<int>(hop.cue), reason.text, per_caller ? root.source : "")];

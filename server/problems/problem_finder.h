@@ -13,10 +13,12 @@
 namespace mesh::server {
 
 // A current warning or error from one host's doctor.
+#define MESH_HOST_FINDING_FIELDS(F)            \
+  F(1, std::string, node, "Node", "")          \
+  F(2, model::Finding, finding, "Finding", "") \
+  F(3, WallTime, since, "Since", "")
 struct HostFinding {
-  std::string node;
-  model::Finding finding;
-  WallTime since;
+  MESH_MESSAGE(HostFinding, MESH_HOST_FINDING_FIELDS)
 };
 
 struct ProblemInput {

@@ -6,7 +6,7 @@
 
 namespace mesh::server {
 
-MESH_MESSAGE_TABLE(RecordedFinding, MESH_RECORDED_FINDING_FIELDS)
+MESH_MESSAGE_TABLE(HostFinding, MESH_HOST_FINDING_FIELDS)
 MESH_MESSAGE_TABLE(RecordedResources, MESH_RECORDED_RESOURCES_FIELDS)
 MESH_MESSAGE_TABLE(RecordedEvaluation, MESH_RECORDED_EVALUATION_FIELDS)
 
@@ -36,8 +36,7 @@ void ProblemRecorder::record(std::span<const model::TrafficStepPtr> steps, const
   catalog_ = input.catalog;
   members_ = input.members;
   for (const model::TrafficStepPtr& step : steps) recorded.steps.push_back(*step);
-  for (const HostFinding& found : input.findings)
-    recorded.findings.push_back({found.node, found.finding, found.since});
+  recorded.findings.assign(input.findings.begin(), input.findings.end());
   for (const auto& [node, resources] : input.resources) recorded.resources.push_back({node, resources});
 
   const Bytes payload = encode(recorded);

@@ -7,14 +7,6 @@
 
 namespace mesh::server {
 
-#define MESH_RECORDED_FINDING_FIELDS(F)        \
-  F(1, std::string, node, "Node", "")          \
-  F(2, model::Finding, finding, "Finding", "") \
-  F(3, WallTime, since, "Since", "")
-struct RecordedFinding {
-  MESH_MESSAGE(RecordedFinding, MESH_RECORDED_FINDING_FIELDS)
-};
-
 #define MESH_RECORDED_RESOURCES_FIELDS(F) \
   F(1, std::string, node, "Node", "")     \
   F(2, model::HostResources, resources, "Resources", "")
@@ -26,7 +18,7 @@ struct RecordedResources {
   F(1, WallTime, now, "Now", "")                                                                   \
   F(2, model::ChangeSet, changes, "Changes", "of the catalog and members, since the previous one") \
   F(3, ListOf<model::TrafficStep>, steps, "Steps", "")                                             \
-  F(4, ListOf<RecordedFinding>, findings, "Findings", "")                                          \
+  F(4, ListOf<HostFinding>, findings, "Findings", "")                                              \
   F(5, ListOf<model::ProblemEvent>, events, "Events", "")                                          \
   F(6, ListOf<RecordedResources>, resources, "Resources", "")
 struct RecordedEvaluation {

@@ -19,8 +19,6 @@ constexpr Duration kProblemTrafficAgeMax = 3 * model::kTrafficStep;
 constexpr std::size_t kUnevaluatedStepsMax = 128;
 constexpr DecodeLimits kHostReportLimits{.size_max = std::size_t{64} << 10,
                                          .memory_max = std::size_t{256} << 10};
-constexpr auto kProblemGaugeKinds =
-    std::to_array<std::string_view>({"errors", "slow", "check", "host", "cluster"});
 
 }  // namespace
 
@@ -29,11 +27,7 @@ std::string ProblemService::Evaluation::stale_reason(WallTime elected, WallTime 
   if (traffic_until == WallTime() || (traffic_until < elected && elected <= now))
     return "the leader has not recorded any traffic yet";
   if (now - traffic_until > kProblemTrafficAgeMax) return "the leader has no recent traffic data";
-  if (after_gap) return "the traffic history has just resumed after a gap";
-  if (truncated) return "the traffic history has reached its limit of service pairs";
-  if (lacks_reports) return "traffic reports of some hosts are missing or late";
-  return at_limit ? "the leader has reached its limit of problems, findings, failing checks or service pairs"
-                  : "";
+  return std::string(gap);
 }
 
 struct ProblemService::Evaluator {
@@ -56,13 +50,7 @@ struct ProblemService::Evaluator {
     const HistoryTable& history = input.state.history();
     HostReportTable::Contents hosts;
     if (input.leads) hosts = input.reports.read(input.state, input.now);
-    for (const model::TrafficStepPtr& step : input.steps) {
-      after_gap = traffic_until != WallTime() && step->start != traffic_until;
-      traffic_until = step->start + model::kTrafficStep;
-      truncated = step->truncated;
-      incomplete_steps = step->missing_reports == 0 ? 0 : incomplete_steps + 1;
-      finder.add_step(step);
-    }
+    for (const model::TrafficStepPtr& step : input.steps) add_step(step);
     const WallTime since = input.now - kProblemEventPeriod;
     if (std::exchange(history_hash, history.hash()) != history.hash())
       changes = recent_changes(catalog, history, since);
@@ -75,26 +63,36 @@ struct ProblemService::Evaluator {
                              input.now, input.state.members(), hosts.resources};
     recorder.record(input.steps, facts);
     std::vector<model::Problem> problems = finder.evaluate(facts);
-    certificates.add_to(problems, certificate_states(catalog, input.now), input.now);
-    acl_capacity.add_to(problems, catalog, input.now);
+    add_certificate_problems(problems, certificate_states(catalog, input.now), input.now);
+    add_acl_capacity_problem(problems, catalog, input.now);
     if (input.leads) join_tokens.add_to(problems, input.state, input.rejected_joins, input.now);
     std::ranges::move(input.problems, std::back_inserter(problems));
     add_cluster_problems(problems, input.servers, input.now);
+    keep_starts(problems, starts);
     const bool active = !problems.empty() || !hosts.findings.empty() || finder.has_failing_checks();
-    const bool at_limit = finder.truncated() || hosts.truncated;
-    auto& silent = hosts.unreported_nodes;
-    return {std::move(problems),  std::move(silent), traffic_until, after_gap, truncated, active, at_limit,
-            incomplete_steps >= 2};
+    std::string_view gap = traffic_gap;
+    if (gap.empty() && (finder.truncated() || hosts.truncated))
+      gap = "the leader has reached its limit of problems, findings, failing checks or service pairs";
+    return {std::move(problems), std::move(hosts.unreported_nodes), traffic_until, gap, active};
+  }
+
+  void add_step(const model::TrafficStepPtr& step) {
+    incomplete_steps = step->missing_reports == 0 ? 0 : incomplete_steps + 1;
+    traffic_gap = incomplete_steps >= 2 ? "traffic reports of some hosts are missing or late" : "";
+    if (step->truncated) traffic_gap = "the traffic history has reached its limit of service pairs";
+    // One step alone cannot confirm a new problem.
+    if (traffic_until != WallTime() && step->start != traffic_until)
+      traffic_gap = "the traffic history has just resumed after a gap";
+    traffic_until = step->start + model::kTrafficStep;
+    finder.add_step(step);
   }
 
   ProblemFinder finder;
   ProblemRecorder recorder;
-  CertificateProblems certificates;
-  AclCapacityProblem acl_capacity;
   JoinTokenProblems join_tokens;
+  ProblemStarts starts;
   WallTime traffic_until;
-  bool after_gap = false;
-  bool truncated = false;
+  std::string_view traffic_gap;
   std::size_t incomplete_steps = 0;  // in a row; a crashed host causes one before it is known to be down
   std::uint64_t history_hash = 0;    // from which `changes` was computed
   std::vector<model::ProblemEvent> changes;
@@ -108,28 +106,25 @@ ProblemService::ProblemService(ServiceParts parts, TrafficService& traffic, cons
       evaluator_(std::make_shared<Evaluator>(recording_path)),
       current_(std::make_shared<const Evaluation>()),
       timer_(parts_.loop, [this] { evaluate(); }) {
-  if (parts_.metrics != nullptr)
-    gauge_family_ = parts_.metrics->gauges({.name = "meshd_problems",
-                                            .help = "Current problems in the mesh, reported by the leader.",
-                                            .labels = {"severity", "kind"},
-                                            .expires = true});
-  if (parts_.metrics != nullptr)
-    silenced_family_ = parts_.metrics->gauges({.name = "meshd_problems_silenced",
-                                               .help = "The part of meshd_problems that is silenced.",
-                                               .labels = {"severity", "kind"},
-                                               .expires = true});
-  if (parts_.metrics != nullptr)
-    ending_tokens_ = parts_.metrics->gauge(
-        {"meshd_join_tokens_ending",
-         "Join tokens in use that are at or near their expiry or last use, reported by the leader."});
-  if (parts_.metrics != nullptr)
-    places_ = InfoSeries(*parts_.metrics, {.name = "meshd_problems_info",
-                                           .help = "1 for the place of each problem that is not silenced.",
-                                           .labels = {"severity", "kind", "service", "node"}});
   timer_.start_after(kProblemEvaluationInterval);
   traffic.subscribe([this](model::TrafficStepPtr step) { on_step(std::move(step)); });
   traffic.set_coverage_check(
       [this](WallTime start) { return !state_lost_ && hosts_.covers_step(parts_.state(), start); });
+  if (parts_.metrics == nullptr) return;
+  gauge_family_ = parts_.metrics->gauges({.name = "meshd_problems",
+                                          .help = "Current problems in the mesh, reported by the leader.",
+                                          .labels = {"severity", "kind"},
+                                          .expires = true});
+  silenced_family_ = parts_.metrics->gauges({.name = "meshd_problems_silenced",
+                                             .help = "The part of meshd_problems that is silenced.",
+                                             .labels = {"severity", "kind"},
+                                             .expires = true});
+  ending_tokens_ = parts_.metrics->gauge(
+      {"meshd_join_tokens_ending",
+       "Join tokens in use that are at or near their expiry or last use, reported by the leader."});
+  places_ = InfoSeries(*parts_.metrics, {.name = "meshd_problems_info",
+                                         .help = "1 for the place of each problem that is not silenced.",
+                                         .labels = {"severity", "kind", "service", "node"}});
 }
 
 // Members may read all of this data, so the viewer in a request only narrows the response.
@@ -269,12 +264,13 @@ void ProblemService::update_gauges() {
   }
   std::size_t position = 0;
   for (const auto severity : {model::ProblemSeverity::Warning, model::ProblemSeverity::Critical}) {
-    for (const std::string_view kind : kProblemGaugeKinds) {
+    for (const model::ProblemKindRow& kind : model::kProblemKinds) {
       for (const bool silenced : {false, true}) {
         if (gauges_.size() == position)
-          gauges_.push_back((silenced ? silenced_family_ : gauge_family_).with({enum_text(severity), kind}));
+          gauges_.push_back(
+              (silenced ? silenced_family_ : gauge_family_).with({enum_text(severity), kind.name}));
         const auto matches = [&](const model::Problem& problem) {
-          return problem.severity == severity && problem.kind.view() == kind &&
+          return problem.severity == severity && problem.kind.view() == kind.name &&
                  (!silenced || silence_mark(parts_.state().silences(), problem, parts_.clock.now()));
         };
         gauges_[position++].set(static_cast<double>(std::ranges::count_if(current_->problems, matches)));

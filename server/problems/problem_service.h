@@ -38,12 +38,9 @@ class ProblemService final : public Service {
   struct Evaluation {
     std::vector<model::Problem> problems;
     std::vector<std::string> unreported_nodes;
-    WallTime traffic_until;      // the end of the newest step; zero without one
-    bool after_gap = false;      // that step alone cannot confirm a new problem
-    bool truncated = false;      // that step lacks pairs
-    bool active = false;         // the result may change with time alone
-    bool at_limit = false;       // pairs, checks, findings or problems were dropped
-    bool lacks_reports = false;  // both of the newest two steps do
+    WallTime traffic_until;  // the end of the newest step; zero without one
+    std::string_view gap;    // why problems may be missing although that step is recent, or empty
+    bool active = false;     // the result may change with time alone
 
     // Empty unless problems may be missing.
     [[nodiscard]] std::string stale_reason(WallTime elected, WallTime now) const;

@@ -55,10 +55,6 @@ void add_name(std::vector<std::string>& names, std::string_view value) {
   if (!value.empty() && std::ranges::find(names, value) == names.end()) names.emplace_back(value);
 }
 
-void add_name(std::vector<model::EventKind>& kinds, model::EventKind kind) {
-  if (std::ranges::count(kinds, kind) == 0) kinds.push_back(kind);
-}
-
 std::string name_list(std::span<const std::string> names) {
   std::string text;
   for (std::size_t i = 0; i < std::min(names.size(), kNamesShown); ++i) {
@@ -94,13 +90,13 @@ model::ProblemAction doctor_action(std::string_view node) {
 
 model::ProblemAction probe_action(const std::string& source, const std::string& destination,
                                   std::string_view node) {
-  model::ProblemAction probe = advice_action("Test each hop of the call.");
-  if (!is_safe_argument(source) || !is_safe_argument(destination) || !is_safe_argument(node)) return probe;
-  const std::string command =
-      fmt::format("meshctl explain --probe {} {}", shell_word(source), shell_word(destination));
-  if (node.empty()) return {"probe", probe.text, command, source, destination};
+  model::ProblemAction probe =
+      pair_action("Test each hop of the call.", "explain --probe", source, destination);
+  if (probe.command.empty() || !is_safe_argument(node)) return advice_action(probe.text);
+  if (node.empty()) return {"probe", probe.text, probe.command, source, destination};
   // An action of the kind "probe" cannot name a host.
-  return {"command", probe.text, fmt::format("{} --node {} --timeout 45s", command, shell_word(node))};
+  probe.command += fmt::format(" --node {} --timeout 45s", shell_word(node));
+  return probe;
 }
 
 model::Problem basic_problem(std::string id, model::ProblemRule rule, std::string title, std::string cause,
@@ -108,6 +104,14 @@ model::Problem basic_problem(std::string id, model::ProblemRule rule, std::strin
   model::Problem problem{.id = std::move(id), .title = std::move(title), .cause = std::move(cause)};
   problem.rule = rule;
   if (!advice.empty()) problem.actions = {advice_action(std::move(advice))};
+  return problem;
+}
+
+model::Problem cluster_problem(std::string id, model::ProblemRule rule, std::string title, std::string cause,
+                               WallTime since) {
+  model::Problem problem = basic_problem(std::move(id), rule, std::move(title), std::move(cause));
+  problem.kind = "cluster";
+  problem.since = std::chrono::floor<seconds>(since);
   return problem;
 }
 
@@ -138,7 +142,7 @@ void merge_names(model::Problem& into, const model::Problem& other) {
   append_items(into.named_nodes, other.named_nodes);
   append_items(into.named_agents, other.named_agents);
   into.named_nodes.push_back(other.node);
-  for (const model::EventKind& kind : other.named_kinds) add_name(into.named_kinds, kind);
+  append_items(into.named_kinds, other.named_kinds);
 }
 
 void trim_problem(model::Problem& problem) {
@@ -146,7 +150,7 @@ void trim_problem(model::Problem& problem) {
   for (const model::ProblemEvent& event : problem.events) {
     problem.named_nodes.push_back(event.node);
     append_items(problem.named_services, event.services);
-    add_name(problem.named_kinds, event.kind);
+    problem.named_kinds.push_back(event.kind);
   }
   for (auto* names :
        {&problem.services, &problem.named_services, &problem.named_nodes, &problem.named_agents}) {
@@ -154,6 +158,7 @@ void trim_problem(model::Problem& problem) {
     names->erase(std::unique(names->begin(), names->end()), names->end());
     std::erase(*names, std::string());
   }
+  keep_first_distinct(problem.named_kinds, SIZE_MAX, std::identity());
   keep_first_distinct(problem.callers, kProblemCallersMax,
                       [](const auto& c) { return std::tie(c.name, c.via); });
   keep_first_distinct(problem.evidence, kProblemListMax, std::identity());

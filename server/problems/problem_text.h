@@ -12,7 +12,6 @@ namespace mesh::server {
 
 // Appends `value` unless it is empty or already there.
 void add_name(std::vector<std::string>& names, std::string_view value);
-void add_name(std::vector<model::EventKind>& kinds, model::EventKind kind);
 // "a", "a and b", or "a, b, c and 4 more".
 [[nodiscard]] std::string name_list(std::span<const std::string> names);
 
@@ -33,6 +32,9 @@ void add_name(std::vector<model::EventKind>& kinds, model::EventKind kind);
 // A warning, with one action unless `advice` is empty.
 [[nodiscard]] model::Problem basic_problem(std::string id, model::ProblemRule rule, std::string title,
                                            std::string cause, std::string advice = {});
+// The same for the kind "cluster". It is timed to the second.
+[[nodiscard]] model::Problem cluster_problem(std::string id, model::ProblemRule rule, std::string title,
+                                             std::string cause, WallTime since);
 // Such as "4.2 ms" or "1.3 s".
 [[nodiscard]] std::string rough_seconds(double value);
 // Removes the digits that the finder's single-precision counts cannot support.

@@ -50,14 +50,14 @@ std::optional<model::Problem> RejectedHosts::problem(MonoTime now, WallTime wall
   }
   if (names.empty()) return std::nullopt;
   std::ranges::sort(names);
-  model::Problem problem = basic_problem(
+  model::Problem problem = cluster_problem(
       "cluster/rejected-hosts", "rejected-host", "The servers reject " + name_list(names),
       "A host that joined after a restored backup was written, or that was removed, is not a "
       "member. Its services are not in the catalog, and it gets no new intentions or certificates.",
-      "On each of these hosts, stop meshd, run 'meshctl leave --force' and join again.");
+      wall_time - (now - first));
+  problem.actions = {
+      advice_action("On each of these hosts, stop meshd, run 'meshctl leave --force' and join again.")};
   problem.severity = model::ProblemSeverity::Critical;
-  problem.kind = "cluster";
-  problem.since = std::chrono::floor<seconds>(wall_time - (now - first));
   problem.evidence = std::move(evidence);
   problem.named_nodes = std::move(names);
   trim_problem(problem);

@@ -45,30 +45,29 @@ double bad_calls(SymptomKind kind, const CallTally& tally) {
   return kind == SymptomKind::Slow ? tally.slow : tally.retried;
 }
 
-Factor common_factor(const Breakdown& calls, SymptomKind kind, model::TrafficDimension dimension) {
+Factor Breakdown::factor(SymptomKind kind, model::TrafficDimension dimension) const {
   const SliceTally* top = nullptr;
   double top_bad = 0;
-  for (const SliceTally& slice : calls.slices) {
+  for (const SliceTally& slice : slices) {
     const double bad = bad_calls(kind, slice);
     if (slice.dimension != dimension || bad <= top_bad || slice.value == model::kOtherSlices) continue;
     top = &slice;
     top_bad = bad;
   }
-  const double all_bad = std::max(top_bad, bad_calls(kind, calls.total));
-  const bool reason = dimension == model::TrafficDimension::Reason;
-  if (top == nullptr || top_bad < all_bad * (reason ? 0.4 : kCommonShare)) return {};
+  const double all_bad = std::max(top_bad, bad_calls(kind, total));
+  const bool of_reasons = dimension == model::TrafficDimension::Reason;
+  if (top == nullptr || top_bad < all_bad * (of_reasons ? 0.4 : kCommonShare)) return {};
 
   const bool retries = kind == SymptomKind::Retried;
   const double top_calls = std::max<double>(top_bad, top->calls + (retries ? top->retried : 0));
-  const double all_calls =
-      std::max<double>(top_calls, calls.total.calls + (retries ? calls.total.retried : 0));
+  const double all_calls = std::max<double>(top_calls, total.calls + (retries ? total.retried : 0));
   const double other_calls = all_calls - top_calls;
   const double rate = top_bad / top_calls;
   // The other calls must be numerous enough that some would have been bad at the same rate.
   // A failed call belongs to the last instance tried, so the failed attempts elsewhere count too.
   const bool of_instances = dimension <= model::TrafficDimension::Zone && kind == SymptomKind::Errors;
   const double other_bad =
-      all_bad - top_bad + (of_instances ? std::max(0.0F, calls.total.retried - top->retried) : 0);
+      all_bad - top_bad + (of_instances ? std::max(0.0F, total.retried - top->retried) : 0);
   const bool stands_out = other_calls * rate >= 2 && rate >= kStandOutRatio * other_bad / other_calls;
   return {top->value, top_bad / all_bad, top_calls / all_calls, stands_out};
 }
@@ -88,10 +87,9 @@ FailureReason failure_reason(std::string text) {
   return code == ReasonCode::FailureAnswered ? FailureReason{} : FailureReason{std::move(text), code};
 }
 
-FailureReason main_reason(const Symptom& symptom) {
-  if (symptom.kind == SymptomKind::Slow) return {};
-  return failure_reason(
-      common_factor(symptom.breakdown, symptom.kind, model::TrafficDimension::Reason).value);
+FailureReason Breakdown::reason(SymptomKind kind) const {
+  if (kind == SymptomKind::Slow) return {};
+  return failure_reason(factor(kind, model::TrafficDimension::Reason).value);
 }
 
 void merge_symptom(Symptom& into, const Symptom& other) {

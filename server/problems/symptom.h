@@ -38,6 +38,16 @@ struct SliceTally : CallTally {
   std::string value;
 };
 
+enum class SymptomKind : std::uint8_t { Errors, Slow, Retried };
+
+// A value that most of a symptom's bad calls have.
+struct Factor {
+  std::string value;        // empty if there is none
+  double share = 0;         // of the bad calls
+  double call_share = 0;    // of all calls
+  bool stands_out = false;  // calls with other values do much better
+};
+
 // Recent bad steps, broken down by dimension.
 struct Breakdown {
   CallTally total;
@@ -46,16 +56,17 @@ struct Breakdown {
   // Earlier steps fade as soon as there are enough new bad calls to go by.
   void add_step(const Breakdown& step);
   void add(const Breakdown& more);
+  [[nodiscard]] Factor factor(SymptomKind kind, model::TrafficDimension dimension) const;
+  // The reason code of most failures. Empty if the application itself returned them, or if calls are only
+  // slow.
+  [[nodiscard]] FailureReason reason(SymptomKind kind = SymptomKind::Errors) const;
 };
-
-enum class SymptomKind : std::uint8_t { Errors, Slow, Retried };
 
 struct Symptom {
   std::string source{};
   std::string destination{};
   SymptomKind kind = SymptomKind::Errors;
   bool confirmed = true;         // if false, it only serves to explain a caller's symptom
-  bool ended = false;            // unconfirmed, and the latest calls were good
   bool instance_outage = false;  // one instance is bad, while retries or ejection shield the callers
   bool critical = false;
   bool restart_like = false;            // a restart produces such failures too
@@ -70,26 +81,17 @@ struct Symptom {
   double p99 = 0;
   double slow_above = 0;  // seconds
   Breakdown breakdown;
-};
 
-// A value that most of a symptom's bad calls have.
-struct Factor {
-  std::string value;        // empty if there is none
-  double share = 0;         // of the bad calls
-  double call_share = 0;    // of all calls
-  bool stands_out = false;  // calls with other values do much better
+  [[nodiscard]] Factor factor(model::TrafficDimension by) const { return breakdown.factor(kind, by); }
+  [[nodiscard]] FailureReason reason() const { return breakdown.reason(kind); }
 };
 
 // The errors, slow calls or retried attempts of a tally.
 [[nodiscard]] double bad_calls(SymptomKind kind, const CallTally& tally);
-[[nodiscard]] Factor common_factor(const Breakdown& calls, SymptomKind kind,
-                                   model::TrafficDimension dimension);
 // The share of the bad calls that went to the host or, with `either_end`, came from it.
 [[nodiscard]] double share_on_host(const Symptom& symptom, std::string_view host, bool either_end);
 // `text` is a value of the reason dimension.
 [[nodiscard]] FailureReason failure_reason(std::string text);
-// The reason code of most failures. Empty if the application itself returned them, or if calls are only slow.
-[[nodiscard]] FailureReason main_reason(const Symptom& symptom);
 void merge_symptom(Symptom& into, const Symptom& other);  // `into` may be empty
 
 }  // namespace mesh::server

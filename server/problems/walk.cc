@@ -65,7 +65,7 @@ Trace Walk::follow(const Symptom& symptom) {
   const StepRange range{symptom.since, symptom.latest};
   const PairKey pair{symptom.source, symptom.destination};
   const Cue cue = symptom.kind == SymptomKind::Slow ? Cue::Time : Cue::Failures;
-  Branch first = enter({pair, cue, measure(graph_.pairs.at(pair), range)}, main_reason(symptom), range);
+  Branch first = enter({pair, cue, measure(graph_.pairs.at(pair), range)}, symptom.reason(), range);
   if (symptom.kind == SymptomKind::Retried && !first.hop.waits) first.passed_on.reset();
   std::vector<const Branch*> path{&first};
   for (std::size_t turns = 0; turns < kTraceHopsMax && path.back()->passed_on; ++turns) {
@@ -142,7 +142,7 @@ const std::vector<Walk::Branch>& Walk::branches(const std::string& service, cons
       if (cue == Cue::ErrorReplies && hop.change.is_slower(4, kFailureWaitMin)) hop.cue = Cue::Time;
       if (cue == Cue::Time && hop.change.now.error_share() >= 0.1F) hop.cue = Cue::Failures;
       const FailureReason reason =
-          hop.cue == Cue::Failures ? graph_.pairs.at(hop.pair).reason() : FailureReason{};
+          hop.cue == Cue::Failures ? graph_.pairs.at(hop.pair).breakdown().reason() : FailureReason{};
       found.emplace_back(enter(hop, reason, harm.range)).share = share;
     }
     if (total >= kExplainedShare) break;
@@ -160,7 +160,7 @@ Walk::Excess Walk::excess_at(const std::string& service, StepRange range) {
     sum.requests += now.per_second(now.timed);
     sum.wait += std::max(0.0F, change.added_wait() - change.delay_wait());
     // A caller that is denied or cannot connect does not show what the service does.
-    const FailureReason reason = now.errors > 0 ? caller->second.reason() : FailureReason{};
+    const FailureReason reason = now.errors > 0 ? caller->second.breakdown().reason() : FailureReason{};
     if (!reason.empty() && !reason.has(ReasonTrait::Reached | ReasonTrait::Timeout | ReasonTrait::NoInstance))
       continue;
     sum.failures += now.per_second(now.errors) + change.added_error_replies();
@@ -171,9 +171,8 @@ Walk::Excess Walk::excess_at(const std::string& service, StepRange range) {
 
 HopChange Walk::measure(PairWindow& window, StepRange range) {
   const HopChange change = window.history.compare(range);
-  const bool fails =
-      change.now.error_share() > 2 * change.before.error_share() || change.added_error_replies() > 0;
-  if (change.before.steps > 0 && (fails || change.is_slower(2, 0.005F))) window.history.exclude(range);
+  if (change.before.steps > 0 && (change.fails_more() || change.is_slower(2, 0.005F)))
+    window.history.exclude(range);
   return change;
 }
 
@@ -185,7 +184,7 @@ float Walk::share_of(const Hop& hop, const Harm& harm, const Excess& excess) con
   switch (hop.cue) {
     case Cue::Failures:
       // A caller that crashes resets its connections, too.
-      if (now.errors == 0 || (window.reason().code == ReasonCode::ResetBySource &&
+      if (now.errors == 0 || (window.breakdown().reason().code == ReasonCode::ResetBySource &&
                               !(window.http && (before.timed == 0 || hop.change.is_slower(2, 0.02F)))))
         return 0;
       return failure_share(hop.change, harmed, excess.usual_failures);

@@ -20,14 +20,10 @@ class Replay {
       for (model::PairCounts& pair : step.pairs) pair.counts.resize(model::TrafficColumn::End);
       finder_.add_step(std::make_shared<const model::TrafficStep>(std::move(step)));
     }
-    std::vector<HostFinding> findings;
-    findings.reserve(recorded.findings.size());
-    for (const RecordedFinding& found : recorded.findings)
-      findings.push_back({found.node, found.finding, found.since});
     model::ResourcesByNode resources;
     for (const RecordedResources& host : recorded.resources) resources.set(host.node, host.resources);
-    return model::ProblemList{.problems = finder_.evaluate(
-                                  {catalog_, findings, recorded.events, recorded.now, members_, resources}),
+    return model::ProblemList{.problems = finder_.evaluate({catalog_, recorded.findings, recorded.events,
+                                                            recorded.now, members_, resources}),
                               .time = recorded.now};
   }
 

@@ -100,7 +100,7 @@ struct Logins {
   }
   [[nodiscard]] std::vector<model::Problem> problems() const {
     std::vector<model::Problem> found;
-    AclCapacityProblem().add_to(found, log.catalog(), log.time);
+    add_acl_capacity_problem(found, log.catalog(), log.time);
     return found;
   }
 };

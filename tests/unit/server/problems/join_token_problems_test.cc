@@ -1,6 +1,7 @@
 #include "server/problems/join_token_problems.h"
 
 #include "model/problems/problem_list.h"
+#include "server/problems/cluster_problems.h"
 #include "server/problems/problem_finder.h"
 #include "tests/unit/server/join_rig.h"
 
@@ -33,11 +34,13 @@ struct Provisioning : Applier {
   std::vector<model::Problem> problems() {
     std::vector<model::Problem> found;
     watch.add_to(found, state(), rejected, time);
+    keep_starts(found, starts);
     return found;
   }
   std::string title() { return problems().empty() ? "" : problems().front().title; }
 
   JoinTokenProblems watch;
+  ProblemStarts starts;
   RejectedJoins rejected;
   int hosts = 0;
 };

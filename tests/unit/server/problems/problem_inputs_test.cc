@@ -147,10 +147,11 @@ TEST_CASE("gateway certificates that are unusable or not renewed are problems") 
   std::vector<model::GatewayCertificate> all{{.name = "new.test", .state = Pending, .gateways = {"edge"}},
                                              {.name = "good.test", .state = Valid, .gateways = {"edge"}},
                                              {.name = "unused", .state = Expired}};
-  CertificateProblems watch;
+  ProblemStarts starts;
   const auto problems_at = [&](WallTime now) {
     std::vector<model::Problem> problems;
-    watch.add_to(problems, all, now);
+    add_certificate_problems(problems, all, now);
+    keep_starts(problems, starts);
     return problems;
   };
   EXPECT(problems_at(start).empty());
