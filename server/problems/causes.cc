@@ -18,6 +18,7 @@ namespace {
 constexpr Duration kRegistrationLead = seconds(20);   // time for a new instance's first check to pass
 constexpr Duration kDeploymentLead = seconds(40);     // for a fault that few requests reveal
 constexpr Duration kAddressChangeTime = seconds(30);  // of failures, before and after the catalog has it
+constexpr std::size_t kShortCallersMax = 16;
 
 // `status` is a value of the status dimension.
 std::string status_text(const std::string& status) {
@@ -38,28 +39,6 @@ std::string missing_route_target(const model::Catalog& catalog, const std::strin
   for (const std::string& target : targets)
     if (target != service && catalog.instances_of(target).empty()) return target;
   return {};
-}
-
-// An intention that would allow these calls if one of its names were not mistyped, or null.
-const model::Intention* mistyped_intention(const ProblemInput& input, std::string_view source,
-                                           std::string_view destination) {
-  const model::Catalog& catalog = input.catalog;
-  const auto mistypes = [&catalog](std::string_view written, std::string_view meant) {
-    return written != meant && near_miss(written, std::span(&meant, 1)) && !catalog.has_service(written);
-  };
-  // Intentions are indexed by destination, so a mistyped destination is found only through a recent change.
-  std::vector<const model::Intention*> candidates = catalog.intentions_to(destination);
-  for (const model::ProblemEvent& event : input.events) {
-    if (event.kind == "intention" && event.source == source)
-      candidates.push_back(catalog.intention_between(source, event.destination));
-  }
-  for (const model::Intention* rule : candidates) {
-    if (rule == nullptr || (rule->permissions.empty() && rule->action != model::IntentionAction::Allow))
-      continue;
-    if (rule->source == source ? mistypes(rule->destination, destination) : mistypes(rule->source, source))
-      return rule;
-  }
-  return nullptr;
 }
 
 class SymptomDiagnosis {
@@ -252,9 +231,17 @@ class SymptomDiagnosis {
     return hosts;
   }
 
+  // A caller may give up before its agent can tell that the other host is unreachable.
+  [[nodiscard]] bool waits_on_blocked_link() const {
+    const auto is_used = [this](const auto& link) { return share_on_host(symptom_, link.second, false) > 0; };
+    return reason_.has(ReasonTrait::Waited) && hop_.change.is_lossy() &&
+           std::ranges::any_of(context_.links.blocked, is_used);
+  }
+
   // A call may need several round trips, and a lost segment delays the calls behind it.
   bool blame_link() {
-    if (!hop_.waits || !(reason_.empty() || reason_.has(ReasonTrait::Waited))) return false;
+    const bool waits = hop_.waits && (reason_.empty() || reason_.has(ReasonTrait::Waited));
+    if (!waits && !blocked_) return false;
     const HopChange& change = hop_.change;
     const float least = std::max(0.001F, std::min(change.added_wait(), 1.0F) / 5);
     const bool loses = change.loss_wait() >= least ||
@@ -262,8 +249,8 @@ class SymptomDiagnosis {
     std::optional<model::Problem> fault;
     for (const model::Problem& lossy : context_.packet_loss)
       if (!fault && share_on_host(symptom_, lossy.node, true) >= 0.5) fault = lossy;
-    if (!fault && loses && !reason_.has(ReasonTrait::Network)) fault = context_.links.lossiest(hop_hosts());
-    if (!fault && change.delay_wait() >= least) fault = context_.links.slowest(hop_hosts());
+    if (!fault && loses && !blocked_) fault = context_.links.lossiest(hop_hosts());
+    if (!fault && waits && change.delay_wait() >= least) fault = context_.links.slowest(hop_hosts());
     if (!fault) return false;
     dimension_ = "host";
     return adopt(*fault);
@@ -290,8 +277,7 @@ class SymptomDiagnosis {
   }
 
   [[nodiscard]] bool is_relevant_move(const model::ProblemEvent& event) const {
-    return event.kind == "node" && reason_.has(ReasonTrait::Network) &&
-           share_on_host(symptom_, event.node, true) > 0;
+    return event.kind == "node" && blocked_ && share_on_host(symptom_, event.node, true) > 0;
   }
 
   // Failures that continue after the change have another cause, such as a firewall that blocks the new
@@ -324,7 +310,7 @@ class SymptomDiagnosis {
   }
 
   bool blame_network() {
-    if (!reason_.has(ReasonTrait::Network)) return false;
+    if (!blocked_) return false;
     dimension_ = "host";
     if (blame_address_change()) return true;
     for (const std::string& host : {host_.value, caller_host_.value}) {
@@ -336,8 +322,6 @@ class SymptomDiagnosis {
       name_shortage(problem_, *shortage);
       return true;
     }
-    for (const model::Problem& loss : context_.packet_loss)
-      if (share_on_host(symptom_, loss.node, true) >= 0.6) return adopt(loss);
     const std::string& from = caller_host_.value;
     const std::string& to = host_.value;
     const Factor by_zone = factor(Zone);
@@ -712,13 +696,19 @@ class SymptomDiagnosis {
     if (!possible || !problem_.resource.empty() || problem_.id != "service " + problem_.service) return;
     std::optional<Shortage> shortage = find_shortage(context_.input, shortage_query());
     const bool own = overloaded || located_.change;
-    if (!shortage && !own && hop_.waits && !instance_.stands_out && !symptom_.silent) {
-      // The time is measured at the caller's agent, which waits for its own host, too.
-      shortage =
-          find_shortage(context_.input, {hop_.pair.first, {}, located_.range(), shortage_query().wait});
-      if (shortage && !shortage->host_wide) return;
-    }
+    if (!shortage && !own && hop_.waits && !instance_.stands_out && !symptom_.silent)
+      shortage = callers_shortage();
     if (shortage) name_shortage(problem_, *shortage, own);
+  }
+
+  // The time is measured at the callers' agents, which wait for their own hosts, too.
+  [[nodiscard]] std::optional<Shortage> callers_shortage() const {
+    const std::span sources(located_.sources);
+    for (const std::string& source : sources.first(std::min(sources.size(), kShortCallersMax))) {
+      auto found = find_shortage(context_.input, {source, {}, located_.range(), shortage_query().wait});
+      if (found && found->host_wide && share_on_host(symptom_, found->node, true) >= 0.5) return found;
+    }
+    return std::nullopt;
   }
 
   [[nodiscard]] ShortageQuery shortage_query() const {
@@ -742,7 +732,7 @@ class SymptomDiagnosis {
 
   // The caller's host from which the calls fail, if the source also runs elsewhere.
   [[nodiscard]] std::string probe_host() const {
-    if (!caller_host_.stands_out && !reason_.has(ReasonTrait::Network)) return {};
+    if (!caller_host_.stands_out && !blocked_) return {};
     const std::vector<model::InstanceView> callers = catalog().instances_of(symptom_.source);
     const auto there = std::ranges::count_if(
         callers, [this](const auto& view) { return view.node->name == caller_host_.value; });
@@ -774,6 +764,7 @@ class SymptomDiagnosis {
   Factor instance_ = factor(Instance);
   Factor host_ = factor(Host);
   Factor caller_host_ = factor(CallerHost);
+  bool blocked_ = reason_.has(ReasonTrait::Network) || waits_on_blocked_link();
   // Null unless it was probably meant to allow the denied calls.
   const model::Intention* mistyped_ = reason_.code == ReasonCode::DeniedByDefault
                                           ? mistyped_intention(context_.input, symptom_.source, service_)

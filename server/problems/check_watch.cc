@@ -40,6 +40,7 @@ const model::Check* check_at(const model::Catalog& catalog, ByteView key) {
 struct Place {         // a host or a zone
   std::size_t up = 0;  // hosts
   std::size_t down = 0;
+  bool all_stopped = true;                                         // cleanly, of those that are down
   std::vector<std::pair<CheckProblem*, std::string_view>> checks;  // critical ones, and their output
 };
 
@@ -245,18 +246,19 @@ void CheckWatch::scan(const model::Catalog& catalog, WallTime now,
 }
 
 void CheckWatch::describe(const model::Catalog& catalog) {
-  std::set<std::string_view> down;
+  std::map<std::string_view, bool> down;  // by host: whether it was stopped cleanly
   for (const auto& [key, failing] : failing_)
     if (key.second == model::kSerfHealth && (!failing.recovered || failing.reported))
-      down.insert(failing.node);
+      down[failing.node] = failing.check.output == model::kAgentStoppedOutput;
   std::map<std::string, Place> places;  // by problem ID
   for (const auto& [zone, hosts] : hosts_in_zone_) places["zone " + zone].up = hosts;
-  for (const std::string_view name : down) {
+  for (const auto& [name, stopped] : down) {
     const model::Node* node = catalog.node_by_name(name);
     if (node == nullptr || node->name != name) continue;
     Place& zone = places[fmt::format("zone {}", zone_of(*node))];
     --zone.up;
     ++zone.down;
+    zone.all_stopped = zone.all_stopped && stopped;
   }
   problems_.clear();
   problems_.reserve(failing_.size());  // `places` points into it
@@ -271,6 +273,9 @@ void CheckWatch::describe(const model::Catalog& catalog) {
     const std::string zone(node != nullptr ? zone_of(*node) : "");
     const Place& around = places["zone " + zone];
     model::Problem problem = describe(failing, catalog, around.up == 0 && around.down > 1 ? zone : "");
+    if (problem.rule == "zone" && around.all_stopped)
+      problem.cause =
+          fmt::format("All agents in zone {} were stopped, so their instances get no calls.", zone);
     if (!failing.recovered) failing.outage = false;
     for (const std::string& service : problem.services) {
       const auto [at, added] = usable.try_emplace(service);
@@ -282,8 +287,8 @@ void CheckWatch::describe(const model::Catalog& catalog) {
       problem.evidence.push_back(fmt::format("{} has no healthy instance.", service));
       problem.named_services.push_back(service);
     }
-    problems_.push_back({std::move(problem), failing.reported, failing.outage, failing.recovered,
-                         failing.began, failing.check.service_id});
+    problems_.push_back({std::move(problem), failing.reported, failing.outage, failing.planned,
+                         failing.recovered, failing.began, failing.check.service_id});
     if (problems_.back().problem.rule != "check" || failing.check.service_name.empty() || failing.planned ||
         failing.check.status != model::CheckStatus::Critical || (failing.recovered && !failing.reported))
       continue;
@@ -319,13 +324,16 @@ model::Problem CheckWatch::describe(const Failing& failing, const model::Catalog
                                 " have stopped or cannot be reached, so their instances get no calls.",
                             fmt::format("Check the network and the hosts of zone {}.", lost_zone));
   } else if (check.check_id == model::kSerfHealth) {
-    const char* state = over ? "was down, and has since returned"
-                             : "has stopped or cannot be reached, so its instances get no calls";
-    if (over && catalog.node(check.node_id.text()) == nullptr)
-      state = "was down, and its host has since been removed";
-    problem =
-        basic_problem("", "agent-down", subject + " is down", fmt::format("The agent on {} {}.", node, state),
-                      fmt::format("Check that {} is up and reachable, and that meshd runs there.", node));
+    const bool stopped = check.output == model::kAgentStoppedOutput;
+    const char* state = stopped ? "was stopped, so its instances get no calls"
+                                : "has stopped or cannot be reached, so its instances get no calls";
+    if (over)
+      state = catalog.node(check.node_id.text()) == nullptr ? "was down, and its host has since been removed"
+                                                            : "was down, and has since returned";
+    problem = basic_problem(
+        "", "agent-down", subject + " is down", fmt::format("The agent on {} {}.", node, state),
+        stopped ? fmt::format("Start meshd on {}, or run its services on other hosts.", node)
+                : fmt::format("Check that {} is up and reachable, and that meshd runs there.", node));
   } else if (check.is_maintenance()) {
     problem = basic_problem("", "maintenance", subject + " is in maintenance mode",
                             subject + (over ? " was in maintenance mode, which has since ended."

@@ -11,6 +11,7 @@ struct CheckProblem {
   model::Problem problem;  // its ID is the key under which problems with the same cause merge
   bool reported = false;   // otherwise it is brief, planned or over, and only serves to explain failing calls
   bool outage = false;     // it has left a service without a healthy instance
+  bool planned = false;    // it is in maintenance mode, or its host is ephemeral and was stopped cleanly
   std::optional<WallTime> recovered;
   WallTime began;        // unlike the problem's start, also for planned work
   std::string instance;  // its ID; empty for a check of the host
@@ -42,7 +43,6 @@ class CheckWatch {
     model::Check check;
     std::vector<WallTime> falls;  // the last three times that it turned critical or restarted
     bool flapping = false;
-    bool planned = false;  // it is in maintenance mode, or its host is ephemeral and was stopped cleanly
   };
   using CheckKey = std::pair<std::string, std::string>;  // node ID and check ID
 

@@ -1,5 +1,6 @@
 #include "server/problems/denial_advice.h"
 
+#include "base/near_miss.h"
 #include "model/catalog/catalog.h"
 #include "model/names.h"
 #include "model/peering/service_key.h"
@@ -70,6 +71,27 @@ std::vector<model::ProblemAction> denial_actions(const ProblemInput& input, cons
         advice_action("On the caller's host, compare the 'process' rule of its service with the calling "
                       "process. 'meshctl whoami' shows a process's identity.")};
   return {intention_denial_action(input, symptom.source, destination)};
+}
+
+const model::Intention* mistyped_intention(const ProblemInput& input, std::string_view source,
+                                           std::string_view destination) {
+  const model::Catalog& catalog = input.catalog;
+  const auto mistypes = [&catalog](std::string_view written, std::string_view meant) {
+    return written != meant && near_miss(written, std::span(&meant, 1)) && !catalog.has_service(written);
+  };
+  // Intentions are indexed by destination, so a mistyped destination is found only through a recent change.
+  std::vector<const model::Intention*> candidates = catalog.intentions_to(destination);
+  for (const model::ProblemEvent& event : input.events) {
+    if (event.kind == "intention" && event.source == source)
+      candidates.push_back(catalog.intention_between(source, event.destination));
+  }
+  for (const model::Intention* rule : candidates) {
+    if (rule == nullptr || (rule->permissions.empty() && rule->action != model::IntentionAction::Allow))
+      continue;
+    if (rule->source == source ? mistypes(rule->destination, destination) : mistypes(rule->source, source))
+      return rule;
+  }
+  return nullptr;
 }
 
 bool rule_matches_pair(const model::ProblemEvent& event, std::string_view source,

@@ -15,6 +15,10 @@ namespace mesh::server {
                                                                const Symptom& symptom,
                                                                const FailureReason& reason);
 
+// An intention that would allow these calls if one of its names were not mistyped, or null.
+[[nodiscard]] const model::Intention* mistyped_intention(const ProblemInput& input, std::string_view source,
+                                                         std::string_view destination);
+
 // Whether the intention or grant that the event changed can decide these calls.
 [[nodiscard]] bool rule_matches_pair(const model::ProblemEvent& event, std::string_view source,
                                      std::string_view destination);

@@ -8,10 +8,16 @@ namespace mesh::server {
 constexpr std::size_t kBlockedLinksMax = 1024;
 constexpr std::size_t kLossyHostsMax = 16;
 constexpr float kLossyShare = 0.04F;
+constexpr float kBlockedShare = 0.25F;
 constexpr float kLossFade = 0.75F;  // per step
 constexpr std::size_t kTimedLinksMax = 32'768;
 constexpr float kDelayFloor = 0.005F;  // seconds
 constexpr Duration kDelayKept = minutes(2);
+
+static bool nothing_returns(const model::TrafficSlice& host) {
+  return host.calls == host.errors && slice_extra(host, model::SliceCount::Received) == 0 &&
+         host.errors + host.retried + slice_count(host, model::SliceCount::Stuck) > 0;
+}
 
 void HostLinks::add_step(const model::TrafficStep& step) {
   using enum model::TrafficDimension;
@@ -32,18 +38,22 @@ void HostLinks::add_step(const model::TrafficStep& step) {
     }
     for (const model::TrafficSlice& slice : pair.slices) {
       if (works && slice_is(slice, Zone) && slice.calls > 0) zones[pair.destination].insert(slice.value);
-      const auto segments = static_cast<float>(slice_count(slice, model::SliceCount::Segments));
-      if (!slice_is(slice, Host) || segments == 0 || slice.value == model::kOtherSlices) continue;
-      const auto retransmits = static_cast<float>(slice_count(slice, model::SliceCount::Retransmits));
+      const HopTally link = HopTally::of_slice(slice);
+      if (!slice_is(slice, Host) || link.segments == 0 || slice.value == model::kOtherSlices) continue;
+      // A caller retransmits on a blocked link too, although its own network may be fine.
+      if (link.retransmits >= std::max(2.0F, kBlockedShare * link.segments) && nothing_returns(slice)) {
+        for (const std::string_view host : from) block(host, slice.value);
+        continue;
+      }
       const auto count = [&](std::string_view host, float part) {
-        counted[host].segments += segments * part;
-        counted[host].retransmits += retransmits * part;
+        counted[host].segments += link.segments * part;
+        counted[host].retransmits += link.retransmits * part;
       };
       count(slice.value, 1);
       std::string_view worst = slice.value;
       for (const std::string_view host : from)
         if (score(host) > score(worst)) worst = host;
-      counted[worst].own += retransmits;
+      counted[worst].own += link.retransmits;
       for (const std::string_view host : from)
         if (host != slice.value) count(host, 1 / static_cast<float>(from.size() - from.count(slice.value)));
     }
@@ -150,11 +160,13 @@ void HostLinks::note_blocked(const Breakdown& calls) {
     if (to.dimension != model::TrafficDimension::Host || to.errors + to.retried < 1) continue;
     for (const SliceTally& from : calls.slices) {
       const bool fails = from.errors >= 1 || kind == SymptomKind::Retried;
-      if (from.dimension == model::TrafficDimension::CallerHost && fails && from.value != to.value &&
-          blocked.size() < kBlockedLinksMax)
-        blocked.emplace(from.value, to.value);
+      if (from.dimension == model::TrafficDimension::CallerHost && fails) block(from.value, to.value);
     }
   }
+}
+
+void HostLinks::block(std::string_view from, std::string_view to) {
+  if (from != to && blocked.size() < kBlockedLinksMax) blocked.emplace(from, to);
 }
 
 // Both ends of a link count its losses, but the faulty host has the most, and on all of its links.

@@ -50,6 +50,7 @@ class HostLinks {
     [[nodiscard]] float score() const { return (raised - usual) / (links + 0.5F); }
   };
 
+  void block(std::string_view from, std::string_view to);
   void add_round_trips(const model::TrafficStep& step);
   void add_round_trip(std::pair<std::string, std::string> ends, float time, WallTime start);
   [[nodiscard]] model::Problem loss_problem(const std::string& host, const Loss& loss) const;

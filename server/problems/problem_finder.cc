@@ -71,7 +71,16 @@ void file_findings(ProblemsByKey& problems, const ProblemInput& input) {
   }
 }
 
-// A host that is down or unreachable also silences the connections to its services.
+void file_check_problem(ProblemsByKey& problems, const CheckProblem& check, const ProblemInput& input) {
+  model::Problem problem = diagnose_check(check, input);
+  // A host that was scaled in harms only the services that have no other instance.
+  if (check.planned && problem.kind == "host")
+    std::erase_if(problem.services,
+                  [&](const auto& name) { return has_usable_instance(input.catalog, name); });
+  file_problem(problems, problem);
+}
+
+// A host that is down or unreachable also explains silent connections, and calls that name no host.
 void file_stalled_problem(ProblemsByKey& problems, model::Problem stalled, const model::Catalog& catalog) {
   for (const model::InstanceView& view : catalog.instances_of(stalled.service)) {
     for (const std::string& id : {"node " + view.node->name, "zone " + std::string(zone_of(*view.node))}) {
@@ -369,13 +378,13 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
   for (SymptomGroup& group : groups) {
     model::Problem problem = state.diagnose(group, context);
     if (group.change) changes.try_emplace(problem.id, *group.change);
-    if (problem.rule == "stalled")
+    if (problem.rule == "stalled" || (problem.rule == "unreachable-host" && problem.node.empty()))
       stalled.push_back(std::move(problem));
     else
       file_problem(problems, problem);
   }
   for (const CheckProblem& failing : state.checks.problems())
-    if (failing.reported) file_problem(problems, diagnose_check(failing, input));
+    if (failing.reported) file_check_problem(problems, failing, input);
   for (const model::Problem& loss : context.packet_loss) file_problem(problems, loss);
   for (model::Problem& problem : stalled) file_stalled_problem(problems, std::move(problem), input.catalog);
   merge_short_hosts(problems);

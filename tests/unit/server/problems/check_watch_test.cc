@@ -35,7 +35,42 @@ TEST_CASE("problems: a clean stop of an ephemeral host is quiet while its servic
     REQUIRE_EQ(after_a_minute().size(), 1U);
     EXPECT(mesh.problems[0].severity == ProblemSeverity::Critical);
     EXPECT_EQ(std::ranges::count(mesh.problems[0].evidence, "mail has no healthy instance."), 1);
+    EXPECT_EQ(mesh.problems[0].cause, "The agent on b was stopped, so its instances get no calls.");
+    EXPECT_FALSE(advises(mesh.problems[0], "reachable"));
+    EXPECT_FALSE(mesh.is_green("mail"));
+    EXPECT(mesh.is_green("db"));
   }
+}
+
+TEST_CASE("problems: a zone whose agents were all stopped is not called unreachable") {
+  Mesh mesh;
+  for (const char* host : {"b", "c"})
+    mesh.set_check(host, "", CheckStatus::Critical, std::string(model::kAgentStoppedOutput));
+  mesh.wait(seconds(1));
+  EXPECT(names(mesh.wait(minutes(1)).at(0), "All agents in zone south were stopped"));
+  mesh.set_check("c", "", CheckStatus::Critical, "no response");
+  EXPECT(names(mesh.wait(seconds(1)).at(0), "have stopped or cannot be reached"));
+}
+
+TEST_CASE("problems: the summary ignores an instance that was scaled in, unless it was the last") {
+  Mesh mesh;
+  const auto status_of_mail = [&mesh] {
+    const model::HealthSummary summary =
+        model::summarize_health(mesh.catalog, {.viewer = {"", true}}, mesh.now, mesh.members);
+    const auto row = std::ranges::find(summary.services, "mail", &model::ServiceCounts::name);
+    REQUIRE(row != summary.services.end());
+    EXPECT_EQ(row->critical, 1U);
+    return row->status;
+  };
+  mesh.set_check("b", "", CheckStatus::Critical, std::string(model::kAgentStoppedOutput));
+  EXPECT(status_of_mail() == CheckStatus::Critical);  // an ordinary host
+  mesh.set_ephemeral("b");
+  EXPECT(status_of_mail() == CheckStatus::Passing);
+  SUBCASE("a crash") { mesh.set_check("b", "", CheckStatus::Critical, "no response"); }
+  SUBCASE("the last instance") {
+    for (const char* host : {"a", "c"}) mesh.deregister(host, "mail");
+  }
+  EXPECT(status_of_mail() == CheckStatus::Critical);
 }
 
 }  // namespace mesh::server::problem_finder_test

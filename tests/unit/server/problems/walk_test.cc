@@ -316,6 +316,68 @@ TEST_CASE("walk: a host is blamed only on its measurements") {
   }
 }
 
+TEST_CASE("walk: a starved host also explains the slow calls that its services make") {
+  Mesh mesh(0);
+  mesh.measure_resources();
+  // The longest trace to mail ends with a call from api, which does not run on the starved host.
+  const auto step = [&mesh](double wait) {
+    Calls calls{calls_of("web", "mail", 60), calls_of("edge", "api", 10), calls_of("api", "mail", 10),
+                calls_of("edge", "web", 30)};
+    calls[0].caller_host = calls[3].host = "c";
+    for (Call& call : calls) call.took += wait;
+    calls[3].took += 5 * wait;
+    mesh.step_of(calls);
+  };
+  mesh.deregister("c", "api");
+  mesh.deregister("c", "mail");
+  mesh.events.clear();
+  for (int i = 0; i < 10; ++i) step(0);
+  for (const char* service : {"", "web", "jobs"}) mesh.run_short("c", service, Resource::Cpu, 0.9);
+  for (int i = 0; i < 4; ++i) step(0.3);
+  CAPTURE(mesh.problems.back().cause);
+  REQUIRE_EQ(mesh.problems.size(), 1U);
+  EXPECT_EQ(mesh.problems[0].title, "Lack of CPU on host c");
+}
+
+TEST_CASE("walk: a blocked zone is not blamed on the caller that retransmits to it") {
+  Mesh mesh(0);
+  std::string reason;
+  SUBCASE("the agents notice") { reason = "HOST_TIMEOUT"; }
+  SUBCASE("the callers give up first") { reason = "RESET_BY_SOURCE"; }
+  const auto step = [&](int failed) {
+    Calls calls{calls_of("edge", "web", 30 - 2 * failed), calls_of("edge", "web", 2 * failed, 500),
+                calls_of("jobs", "mail", 30)};
+    calls[0].host = calls[1].host = "a";
+    calls[1].took = 3;
+    calls[2].host = "d";
+    for (const char* host : {"b", "c"}) {
+      Call call = calls_of("web", "api", 15 - failed);
+      call.host = host;
+      call.zone = "south";
+      calls.push_back(call);
+      call.times = failed;
+      call.reason = reason;
+      call.took = 3;
+      calls.push_back(call);
+    }
+    return mesh.step_of(calls);
+  };
+  for (int i = 0; i < 10; ++i) step(0);
+  mesh.adjust = [](model::TrafficStep& traffic) {
+    for (const char* host : {"b", "c"}) {
+      model::TrafficSlice& link =
+          Mesh::slice(Mesh::pair_of(traffic, "web", "api"), TrafficDimension::Host, host);
+      add_slice_count(link, model::SliceCount::Segments, 20);
+      add_slice_count(link, model::SliceCount::Retransmits, 10);
+    }
+  };
+  step(10);
+  for (int i = 0; i < 6; ++i) {
+    REQUIRE_EQ(step(15).size(), 1U);
+    EXPECT_EQ(mesh.problems[0].cause, "The hosts in zone south cannot be reached on their mesh port.");
+  }
+}
+
 TEST_CASE("walk: a throttled neighbor does not make a host short of CPU") {
   Shop shop;
   for (const char* service : {"", "jobs"}) shop.run_short("b", service, Resource::Cpu, 0.8);
