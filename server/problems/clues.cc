@@ -26,7 +26,7 @@ std::optional<Clue> added_load(const LocatedSymptom& located, const CauseContext
   std::string caller;
   Trend top;
   for (const PairWindows::value_type* pair : context.graph.calls_to(service)) {
-    const Trend& load = pair->second.turns.usual > 0 ? pair->second.turns : pair->second.calls;
+    const Trend& load = pair->second.load();
     const bool rose =
         load.rises_in(located.range()) && load.rise.since > context.first_step + model::kTrafficStep;
     usual += rose ? load.from : load.usual;

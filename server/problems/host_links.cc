@@ -7,7 +7,7 @@ namespace mesh::server {
 
 constexpr std::size_t kBlockedLinksMax = 1024;
 constexpr std::size_t kLossyHostsMax = 16;
-constexpr float kLossyShare = 0.04F;
+constexpr float kLossyShare = 0.04F;  // these two are of the segments
 constexpr float kBlockedShare = 0.25F;
 constexpr float kLossFade = 0.75F;  // per step
 constexpr std::size_t kTimedLinksMax = 32'768;

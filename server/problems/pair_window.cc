@@ -73,7 +73,8 @@ Breakdown break_down_turns(const model::PairCounts& pair, const HopChange& chang
 bool PairWindow::may_lack_reports(const model::PairCounts& pair, WallTime start) const {
   if (idle_steps > 0 || start - now_ > kUnreportedPairHeld || pair_column(pair, TrafficColumn::Errors) > 0)
     return false;
-  return pair.counts.empty() || pair_column(pair, TrafficColumn::Calls) * 2 < calls.usual;
+  const float count = pair_column(pair, turns.usual > 0 ? TrafficColumn::Turns : TrafficColumn::Calls);
+  return pair.counts.empty() || count * 2 < load().usual;
 }
 
 void PairWindow::add(const model::PairCounts& pair, WallTime start, bool keep_slices) {

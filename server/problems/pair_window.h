@@ -27,6 +27,8 @@ class PairWindow {
   // The same for turns that were slower or returned more errors than usual, which need not be a symptom.
   [[nodiscard]] Symptom describe_turns(SymptomKind kind, StepRange range) const;
   [[nodiscard]] bool is_bad_now(SymptomKind kind) const { return episode(kind).latest == now_; }
+  // A pool opens few connections, so its turns are its load.
+  [[nodiscard]] const Trend& load() const { return turns.usual > 0 ? turns : calls; }
   [[nodiscard]] const Breakdown& breakdown() const { return bad_calls_; }
   // The instance that had stopped responding at about that step; empty for all.
   [[nodiscard]] std::optional<std::string> silent_part(WallTime step) const;

@@ -339,6 +339,19 @@ TEST_CASE("walk: a starved host also explains the slow calls that its services m
   EXPECT_EQ(mesh.problems[0].title, "Lack of CPU on host c");
 }
 
+TEST_CASE("walk: a pool is still measured while another host's reports are late") {
+  Shop shop;
+  shop.extra_calls = {calls_of("api", "db", 1, 200, "")};
+  shop.extra_calls[0].tcp = true;
+  shop.run(1);
+  shop.extra_calls.clear();
+  shop.adjust = [](model::TrafficStep& traffic) { traffic.missing_reports = 1; };
+  shop.db_time = 1.3;
+  const model::Problem problem = shop.problem();
+  CAPTURE(problem.cause);
+  EXPECT_EQ(problem.service, "db");
+}
+
 TEST_CASE("walk: a blocked zone is not blamed on the caller that retransmits to it") {
   Mesh mesh(0);
   std::string reason;
