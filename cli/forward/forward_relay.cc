@@ -46,7 +46,7 @@ void ForwardRelay::read_status(ByteView data) {
 }
 
 bool ForwardRelay::has_unsent() const {
-  if (is_over()) return false;
+  if (is_over()) return lost_data_;
   std::array<char, 1> first{};
   if (!client_.ended && !static_cast<const net::Stream&>(*client_.stream).peek(first).empty()) return true;
   return connected_ && (host_.stream->queued_bytes() != 0 || !net::is_delivered(host_.stream->descriptor()));
@@ -72,6 +72,7 @@ void ForwardRelay::on_timer() {
 
 void ForwardRelay::abort(End end, const std::string& reason) {
   if (is_over()) return;
+  lost_data_ = end != End::Closed && has_unsent();
   timer_.stop();
   for (const Side* side : {&client_, &host_})
     if (side->stream != nullptr) side->stream->reset();

@@ -33,7 +33,8 @@ class ForwardRelay {
   void reject(const std::string& reason) { abort(End::Rejected, reason); }
 
   [[nodiscard]] bool is_over() const { return !on_end_; }
-  // Whether the forwarding host has yet to acknowledge something that the client has sent.
+  // Whether the forwarding host has yet to acknowledge something that the client has sent. After a rejection
+  // or a cut, whether that was so at the time.
   [[nodiscard]] bool has_unsent() const;
 
  private:
@@ -63,6 +64,7 @@ class ForwardRelay {
   Side host_{*this, client_};
   std::string status_;
   bool connected_ = false;
+  bool lost_data_ = false;
   net::Timer timer_;  // for the status line, and then for a side that has ended
   OnEnd on_end_;
 };

@@ -24,8 +24,7 @@ constexpr Duration kForwardDrainMax = minutes(2);
 ForwardedPort::ForwardedPort(Client& client, ForwardTarget target)
     : client_(client),
       target_(std::move(target)),
-      sweep_(client.loop(),
-             [this] { connections_.remove_if([](const Connection& one) { return one.relay->is_over(); }); }),
+      sweep_(client.loop(), [this] { sweep(); }),
       explain_(client.loop(), [this] { explain_cut(); }) {}
 
 Status ForwardedPort::load_token() {
@@ -93,6 +92,13 @@ void ForwardedPort::on_end(ForwardRelay::End end, const std::string& reason) {
   explain_.start_after(kExplainCutAfter);
 }
 
+void ForwardedPort::sweep() {
+  connections_.remove_if([this](const Connection& one) {
+    lost_data_ |= one.relay->is_over() && one.relay->has_unsent();
+    return one.relay->is_over();
+  });
+}
+
 // A reset carries no reason, so the forwarding host is asked whether access has ended.
 void ForwardedPort::explain_cut() {
   const auto conclude = [this](const std::string& why) {
@@ -122,11 +128,12 @@ bool ForwardedPort::drain(const bool& interrupted) {
     return std::ranges::any_of(connections_, [](const Connection& one) { return one.relay->has_unsent(); });
   };
   listener_->pause();  // the port stays bound, so that no other user can take it yet
+  lost_data_ = false;  // the command has seen earlier failures
   const MonoTime deadline = loop.now() + kForwardDrainMax;
   while (!loop.run_until([&] { return interrupted || (connections_.empty() && !cut_reason_); },
                          kForwardDrainStep))
     if ((!has_unsent() && !cut_reason_) || loop.now() >= deadline) break;
-  return !has_unsent();
+  return !lost_data_ && !has_unsent();
 }
 
 }  // namespace mesh::cli

@@ -46,6 +46,7 @@ class ForwardedPort {
   [[nodiscard]] Error with_remedy(const Error& failure) const;
   void accept(std::unique_ptr<net::Stream> stream);
   void on_end(ForwardRelay::End end, const std::string& reason);
+  void sweep();
   void explain_cut();
   void report(const std::string& text);
 
@@ -55,6 +56,7 @@ class ForwardedPort {
   std::unique_ptr<net::StreamListener> listener_;
   std::list<Connection> connections_;
   net::Timer sweep_;
+  bool lost_data_ = false;
   std::optional<std::string> cut_reason_;  // set until the cut has been explained
   net::Timer explain_;
   std::unique_ptr<net::Http1Call> explanation_;

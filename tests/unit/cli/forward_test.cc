@@ -52,6 +52,16 @@ TEST_CASE("forward: any other status resets the client, and is made printable") 
   EXPECT_EQ(test.local.at_a.received, "");
 }
 
+TEST_CASE("forward: a rejection remembers that the client's data was lost") {
+  Relayed test("");
+  EXPECT_FALSE(test.relay->has_unsent());
+  test.local.a->write("upload");
+  REQUIRE(wait_for(test.loop, [&] { return test.relay->has_unsent(); }));
+  test.relay->reject("denied");
+  EXPECT(test.relay->is_over());
+  EXPECT(test.relay->has_unsent());
+}
+
 TEST_CASE("forward: the status line has limits in size and time") {
   Relayed(Bytes(5000, 'x')).expect_reset(End::Rejected);
   Relayed("CONN", milliseconds(1)).expect_reset(End::Rejected);
