@@ -171,6 +171,7 @@ e2e_tests = {
   'downtime_peer': {'script': 'downtime', 'args': [build_root, 'peer'], 'full': true},
   'policy': {},
   'policy_restart': {},
+  'people_workstation': {'needs': needs_bpf + ['[http]', '[programs]', 'npm'], 'full': true},
   'policy_restart_server': {'script': 'policy_restart', 'args': [build_root, 'server'], 'full': true},
   'pool': {},
   'pool_lagging': {'script': 'pool', 'args': [build_root, 'lagging'], 'full': true},
