@@ -116,7 +116,8 @@ def writes(pair):
              Text("never forwarded"), 403),
         *[put("", f"{path}?dc=west", {}, Text("never forwarded"), 400)
           for path in ("acl/token", "connect/ca/configuration", "operator/keyring", "peering/west",
-                       "operator/autopilot/configuration")],
+                       "operator/autopilot/configuration", "mesh/people/dave", "mesh/person-token",
+                       "mesh/forwarding-hosts/w1")],
         get("", "snapshot?dc=west", Text("never forwarded"), 400),
     ]
 

@@ -28,7 +28,7 @@ test('contract_readers_slow', requires, args: [needs_tools, '--', files('readers
   depends: [meshd, meshd_server, meshctl], suite: ['e2e', 'full'], timeout: 300)
 
 # The API's HTTP version makes no difference to these.
-foreach name : ['apply', 'check_peers', 'explain', 'node_names', 'saved_tokens', 'proxy_peers', 'readers', 'recursors']
+foreach name : ['apply', 'check_peers', 'explain', 'node_names', 'people', 'saved_tokens', 'proxy_peers', 'readers', 'recursors']
   test('contract_' + name, requires, args: [needs_tools, '--', files(name + '_test.py'), meson.project_build_root()],
     depends: [meshd, meshd_server, meshctl], suite: 'e2e', timeout: 120)
 endforeach

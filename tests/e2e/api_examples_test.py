@@ -127,7 +127,7 @@ class ApiExamples:
         endpoints = own_endpoints()
         expect(endpoints, "api.md has no table of endpoints")
         for endpoint, parameters in endpoints.items():
-            pattern = re.sub(r":\w+", "[^/]+", endpoint)
+            pattern = re.sub(r":\w+", "[^/]+", re.sub(r"\+\w+", ".+", endpoint))
             expect(any(re.fullmatch(pattern, request) for request in requests),
                    f"{endpoint} has no example with a result in {PAGES[0].name}")
             for name in parameters:
