@@ -55,7 +55,7 @@ def tokens():
         ctl("", "acl token create --person erin", Text("^person    person/erin\nexpires   20", "secret  ")),
         put("", "mesh/person-token?name=dave", None, {"SecretID": Keep("dave"), "AccessorID": Keep("dave_id"),
                                                       "Description": "token of person/dave"}),
-        get("the token has no permissions", "kv/a", str, 403, token="@dave"),
+        get("the token has no permissions", "acl/token/self", {"Policies": ABSENT}, token="@dave"),
         get("", "mesh/people?name=dave", {"Hosts": [], "Principals": [
             {"Name": "person/dave", "Issuer": "", "Logins": Has({"AccessorID": "@dave_id"})}]}),
         get("a name is not a prefix", "mesh/people?name=dav", {"Principals": []}),

@@ -14,6 +14,7 @@
 #include "model/config/unsupported_fields.h"
 #include "model/policy/intention_check.h"
 #include "model/names.h"
+#include "model/policy/people_list.h"
 #include "model/policy/service_intentions.h"
 
 namespace mesh::agent {
@@ -75,6 +76,8 @@ Result<model::IntentionBatchCommand> replacement_in_body(Call& call) {
   for (const model::IntentionSource& source : entry.sources) {
     MESH_TRY(rule, model::intention_of(entry, source));
     if (!sources.insert(rule.source).second) return error(Code::Invalid, "Sources: {} is given twice", rule.source);
+    // Older servers get one source at a time, and would store those before this one.
+    if (model::is_principal_source(rule.source) && !call.is_forwarded()) MESH_TRY_STATUS(model::check_people_supported(call.view().catalog));
     batch.writes.push_back({.intention = std::move(rule)});
   }
   return batch;
