@@ -14,7 +14,7 @@ from pathlib import Path
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from control_groups import Slice, cgroup_root  # noqa: E402
-from harness import as_user, expect, waiter  # noqa: E402
+from harness import PYTHON, as_user, expect, waiter  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
 
 MODE = sys.argv[2] if sys.argv[2:] else "sk_lookup"
@@ -41,7 +41,7 @@ while True:
 """
 
 CALL = ["/bin/bash", "-c", "exec 2>/dev/null 3<>/dev/tcp/$0/$1 && cat <&3"]
-CALL_FOR_EACH_LINE = ["/bin/bash", "-c", "while read; do cat </dev/tcp/$0/$1; echo; done"]
+CALL_FOR_EACH_LINE = ["/bin/bash", "-c", "while read; do cat </dev/tcp/$0/$1; echo; done 2>/dev/null"]
 
 # A host's programs have a /sys of their own, without control groups.
 WITH_GROUPS = ["bash", "-c", 'mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec "$@"', "--"]
@@ -82,7 +82,7 @@ class RunAs:
                                 stdout=subprocess.PIPE, text=True, bufsize=1)
 
     def steer(self, *words):
-        self.host.run([*WITH_GROUPS, self.a.programs.meshctl, *words, *self.a.steer_place])
+        return self.host.run([*WITH_GROUPS, self.a.programs.meshctl, *words, *self.a.steer_place])[1]
 
     def expect_call(self, service, address, wanted, warning="", user=None):
         _, out, err = self.run(service, *CALL, *address, user=user)
@@ -95,13 +95,15 @@ class RunAs:
     def start(self):
         self.a.init()
         config = Path(self.a.config)
-        config.write_text(config.read_text().replace("level: info", f"audit_to: {self.host.path('data', 'audit')}"))
+        audit = f"audit_to: {self.host.path('data', 'audit')}"
+        config.write_text(config.read_text().replace("level: info", audit))
         self.a.add_service_file("all", CONFIG)
         self.a.steer = self.host.start([*WITH_GROUPS, self.a.programs.steer, "serve", *self.a.steer_place,
                                         "--mode", MODE, "--user", "nobody"], "steer")
         self.host.run(["ip", "address", "add", f"{OUTSIDE}/32", "dev", "lo"])
-        self.servers = {name: self.host.start(in_unit(name, user, "/usr/bin/python3", "-c", SERVER, port), name)
-                        for name, user, port in (("db", 4100, DB_PORT), (SHOP, 4102, "7002"), (BLOG, 4103, "7003"))}
+        self.servers = {
+            name: self.host.start(in_unit(name, user, PYTHON, "-c", SERVER, port), name)
+            for name, user, port in (("db", 4100, DB_PORT), (SHOP, 4102, "7002"), (BLOG, 4103, "7003"))}
         self.start_agent()
         wait_until("a leader", lambda: self.a.ctl_json("cluster", "status")["Leader"])
         for name in (WIKI, SHOP, BLOG):
@@ -116,19 +118,22 @@ class RunAs:
         expect(call(f"{WIKI}-jobs", 4103) == "" and call("other", 4101) == "", "the rule is too wide")
         for unit in (WIKI, f"{WIKI}-jobs"):
             os.rmdir(f"{UNITS.folder}/{unit}.service")
-        rule = wait_until("the catalog", lambda: self.a.http.json(f"/v1/health/service/{WIKI}"))[0]["Service"]["Process"]
+        rows = wait_until("the catalog", lambda: self.a.http.json(f"/v1/health/service/{WIKI}"))
+        rule = rows[0]["Service"]["Process"]
         expect(rule == {"Unit": f"{WIKI}.service", "User": "4101"}, f"the catalog has {rule}")
 
     def first_connection_and_logs(self):
         for _ in range(5):
             self.expect_call(WIKI, UPSTREAM, "mesh")
         self.expect_call(SHOP, UPSTREAM, "")
-        outcome = self.run(WIKI, "sh", "-c", "id -u; echo to-stderr >&2; exit 42", "secret-argument", user=4102)
+        script = "id -u; echo to-stderr >&2; exit 42"
+        outcome = self.run(WIKI, "sh", "-c", script, "secret-argument", user=4102)
         expect(outcome == (42, "4102\n", "to-stderr\n"), outcome)
         expect(self.run(WIKI, "/no/such/program")[0] == 127, "a missing program has another status")
+        wanted = (WIKI, "user=4102", "uid 0", "program=sh")
         for text in (self.a.daemon.log_text, Path(self.host.path("data", "audit")).read_text):
             wait_until("the log", lambda text=text: any(
-                all(word in line for word in (WIKI, "4102", "uid 0", "program")) for line in text().splitlines()))
+                all(word in line for word in wanted) for line in text().splitlines()))
             expect("secret-argument" not in text(), "an argument is logged")
         expect(not scopes(), f"left behind: {scopes()}")
 
@@ -138,7 +143,8 @@ class RunAs:
         command = [self.a.programs.meshctl, "run", WIKI, "--address", self.a.socket, "--", "echo", "ran"]
         expect(self.host.run(command, user=4101, check=False)[:2] == (4, ""), "another user ran a command")
         url = f"http://localhost/v1/mesh/run/{WIKI}"
-        out = self.a.curl(url, "-XPOST", "--unix-socket", self.host.path("run", "agent.sock"), user="nobody", check=False)[1]
+        socket = self.host.path("run", "agent.sock")
+        out = self.a.curl(url, "-XPOST", "--unix-socket", socket, user="nobody", check=False)[1]
         expect("only root" in out, out)
 
     def capture_follows_the_service(self):
@@ -163,12 +169,13 @@ class RunAs:
         self.steer("egress", "mesh", f"{SHOP}.service")
         self.expect_call(SHOP, [OUTSIDE, DB_PORT], "")
         self.expect_call(BLOG, [OUTSIDE, DB_PORT], "direct")
-        status = json.loads(self.host.run([*WITH_GROUPS, self.a.programs.meshctl, "egress", "status", "--json", *self.a.steer_place])[1])
+        status = json.loads(self.steer("egress", "status", "--json"))
         expect(status["Policies"][0]["Connections"] == 1, status)
 
     def signals_and_leftovers(self):
+        script = "trap 'exit 7' TERM; setsid sleep 600 & echo ready; wait"
         for number, status in ((signal.SIGTERM, 7), (signal.SIGKILL, -signal.SIGKILL)):
-            with self.spawn(WIKI, "sh", "-c", "trap 'exit 7' TERM; setsid sleep 600 & echo ready; wait") as command:
+            with self.spawn(WIKI, "sh", "-c", script) as command:
                 expect(command.stdout.readline() == "ready\n", "the command did not start")
                 expect(self.run(WIKI, "true")[0] == 0 and command.poll() is None, "another run disturbed it")
                 command.send_signal(number)

@@ -110,7 +110,7 @@ const std::map<std::string, std::string> kExamples{
     {"CheckDefinition.socket_path", "check: {interval: 1s, http: 'http://a/', socket_path: /claimed.sock}"}};
 
 // These qualify the port of another field, or name processes.
-const std::string kWithoutExample = "address bind_address gateway json unit cgroup user";
+const std::string kWithoutExample = "address bind_address gateway json unit units cgroup user";
 
 bool makes_claim(const std::string& fields) {
   Host host;

@@ -52,9 +52,10 @@ std::string fingerprint(const Lines& lines) {
 // Fields and enum values of the next level whose rows cannot state it, such as "CommandKind.130". List one
 // only after level_of() handles it, or if the state machine ignores it in commands.
 Lines unreleased_rows() {
-  return {"Command.130",  "CommandKind.130",    "Intention.16",       "Command.140",     "CommandKind.140",
-          "Intention.17", "QueryPutCommand.38", "ServiceInstance.30", "Command.150",     "CommandKind.150",
-          "Command.151",  "CommandKind.151",    "Command.152",        "CommandKind.152", "AclPutCommand.39"};
+  return {"Command.130",     "CommandKind.130", "Intention.16",       "Command.140",
+          "CommandKind.140", "Intention.17",    "QueryPutCommand.38", "ServiceInstance.30",
+          "Command.150",     "CommandKind.150", "Command.151",        "CommandKind.151",
+          "Command.152",     "CommandKind.152", "AclPutCommand.39",   "ProcessMatch.5"};
 }
 
 void describe_released(const MessageTable& table, Lines& lines) {
