@@ -91,7 +91,7 @@ void add_cause(model::Finding& step, AbsenceCause cause) {
 }
 
 void explain_source(const RegistrationFacts& facts, const std::string& source, Findings& steps) {
-  if (model::is_node_source(source) || model::is_peer_key(source)) return;
+  if (!model::is_service_source(source) || model::is_peer_key(source)) return;
   auto cause = name_cause(facts.view, source);
   if (!cause) cause = certificate_cause(facts, source);
   const auto uncertified = std::ranges::find(steps, model::CheckName("certificate"), &model::Finding::check);
@@ -100,6 +100,18 @@ void explain_source(const RegistrationFacts& facts, const std::string& source, F
   if (cause)
     steps.insert(steps.begin(),
                  warning({"certificate", source}, "has no identity in the mesh: " + cause->why, cause->fix));
+}
+
+// The proxy knows only a rule's ID, which does not tell a person's own rule from that of a group.
+void name_deciding_source(const model::Catalog& catalog, model::Finding& step) {
+  const auto name_among = [&step](const auto& rules) {
+    for (const auto* rule : rules)
+      if (const std::size_t at = step.what.find(rule->id); at != std::string::npos)
+        return void(step.what.insert(std::min(step.what.find_first_of(" ,", at), step.what.size()),
+                                     " for " + rule->source));
+  };
+  name_among(catalog.grants());
+  name_among(catalog.intentions());
 }
 
 void explain_missing_instances(const RegistrationFacts& facts, Findings& steps) {
@@ -144,6 +156,9 @@ void explain_local_instances(const RegistrationFacts& facts, const std::string& 
 void explain_absent_services(const RegistrationFacts& facts, const model::ExplainQuestion& question,
                              Findings& steps) {
   explain_source(facts, question.source, steps);
+  for (model::Finding& step : steps)
+    if (step.check == "policy" && model::is_principal_source(question.source))
+      name_deciding_source(facts.view.catalog, step);
   explain_missing_instances(facts, steps);
   explain_local_instances(facts, question.destination, steps);
 }

@@ -10,6 +10,7 @@
 #include "agent/proxy/explain_instance.h"
 #include "agent/proxy/probe/application_check.h"
 #include "base/text/message_decoder.h"
+#include "base/text/shell.h"
 #include "net/socket/namespace_sockets.h"
 
 namespace mesh::agent::doctor {
@@ -234,6 +235,12 @@ Finding application_finding(const ProbeResult& result, proxy::ApplicationReport 
 PathPlan plan_path(const proxy::ProxySnapshot& snapshot, const model::ExplainQuestion& question,
                    std::string_view only) {
   PathPlan plan{.findings = explain(snapshot, question).findings};
+  if (model::is_principal_source(question.source)) {
+    plan.findings.push_back(
+        warning({"probe", question.source}, "not probed: a probe cannot act as a person",
+                fmt::format("have them run 'meshctl forward {}'", shell_word(question.destination))));
+    return plan;
+  }
   const std::string own_node = model::node_source(snapshot.node_name);
   const bool foreign_node = model::is_node_source(question.source) && question.source != own_node;
   if (foreign_node || identity_for(snapshot, model::CallerName::parse(question.source)) == nullptr) {

@@ -52,6 +52,7 @@ std::string failure_advice(const proxy::RecentFailure& failure) {
       break;
   }
   if (failure.inbound || !has_trait(failure.reason, model::ReasonTrait::Probed)) return {};
+  if (failure.source == model::kAnyPerson) return fmt::format("run 'meshctl doctor' on a host of {}", name);
   return fmt::format("run 'meshctl explain --probe {} {}'", source, service);
 }
 
@@ -120,7 +121,7 @@ TrafficCheck::TrafficCheck(proxy::ProxySnapshotPtr snapshot, std::vector<proxy::
     if (retests_.size() == kRetestedPathsMax) break;
     std::pair path(failure.source, failure.destination);
     if (failure.inbound || failure.udp || !has_trait(failure.reason, model::ReasonTrait::Probed) ||
-        retests_.contains(path))
+        failure.source == model::kAnyPerson || retests_.contains(path))
       continue;
     // A gateway listener is recorded as GATEWAY:PORT. The gateway check covers its backends.
     if (failure.destination.find(':') != std::string::npos) continue;

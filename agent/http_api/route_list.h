@@ -205,7 +205,7 @@
   ACT(AclWrite, Post, "/v1/mesh/ca/request", mesh_ca_request, "")                                                      \
   ACT(AclWrite, Delete, "/v1/mesh/ca/:root", mesh_ca_revoke, "force")                                                  \
   ACT(AgentRead, Get, "/v1/mesh/doctor", mesh_doctor, "node")                                                          \
-  ACT(AgentRead, Get, "/v1/mesh/connections", mesh_connections, "source destination node")                             \
+  ACT(AgentRead, Get, "/v1/mesh/connections", mesh_connections, "source destination waiting node")                     \
   ACT(AgentSecrets, Get, "/v1/mesh/tap", mesh_tap,                                                                     \
       "source destination method path status headers limit for node hosts local")                                      \
   ACT(AgentRead, Get, "/v1/mesh/traffic", mesh_traffic, "for node")                                                    \

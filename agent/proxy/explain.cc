@@ -218,7 +218,15 @@ class Explanation {
     policy(called_);
   }
 
+  void person() {
+    if (model::is_group_source(source_)) add(FindingLevel::Ok, "caller", source_, "stands for a member whom no other rule names");
+    else if (source_ == model::kAnyPerson) add(FindingLevel::Ok, "caller", source_, "stands for a person whom no other rule names");
+    else if (snapshot_.people->has_person(source_)) add(FindingLevel::Ok, "caller", source_, "is signed in");
+    else add(FindingLevel::Warning, "caller", source_, "is not signed in, and cannot connect until then", "have them run 'meshctl login', or check the name with 'meshctl people list'");
+  }
+
   void caller() {
+    if (model::is_principal_source(source_)) return person();
     if (source_ == model::node_source(snapshot_.node_name)) {
       add(FindingLevel::Ok, "caller", source_, "processes on this host that belong to no service");
     } else if (caller_.is_local_node() || !runs_here(source_)) {
@@ -686,6 +694,7 @@ class Explanation {
     std::string pair = fmt::format("{} -> {}", source_, service);
     if (service.is_remote()) {
       if (snapshot_.sites->of(service) == nullptr) return;
+      if (model::is_principal_source(source_)) return add(level_if_missing(service), "policy", pair, "denied, because people cannot reach a peer's services", "sign in to the peer's mesh instead");
       return add(FindingLevel::Ok, "policy", pair, "is decided by the peer's intentions; run explain there to check them");
     }
     if (method_.empty()) return intentions(service, pair, authorize(snapshot_, source_, service.text()));
@@ -712,6 +721,10 @@ class Explanation {
     if (decision.token)
       return add(FindingLevel::Warning, "policy", pair, fmt::format("intention {} requires a token: {}", decision.rule, decision.token->text),
                  by_request ? "explain does not check tokens; send a request with one, and the response reports any problem" : "tokens require HTTP; declare an HTTP protocol for this port");
+    const bool is_person = model::is_principal_source(source_);
+    const std::string allow = is_person ? fmt::format("meshctl intentions allow {} {} --for 1h --why REASON", shell_word(source_), service) : fmt::format("meshctl intentions allow {} {}", source_, service);
+    if (is_person && decision.rule.empty())
+      return add(level_if_missing(service), "policy", pair, fmt::format("denied, because no rule for people matches; * and the default never admit a person ({})", enum_text(decision.reason)), allow);
     const std::string by = decision.rule.empty() ? "the default" : (decision.granted ? "grant " : "intention ") + decision.rule;
     if (decision.audited())
       return add(FindingLevel::Warning, "policy", pair, fmt::format("allowed because {} is in audit mode; it would be denied ({})", by, enum_text(decision.reason)),
@@ -719,7 +732,7 @@ class Explanation {
     if (decision.allowed) return add(FindingLevel::Ok, "policy", pair, "allowed by " + by);
     const bool stands_by = !first_choices_.contains(service);
     add(stands_by ? FindingLevel::Warning : FindingLevel::Error, "policy", pair, fmt::format("denied by {} ({}){}", by, enum_text(decision.reason), stands_by && service != destination_ ? ", so it cannot be a failover target" : ""),
-        fmt::format(fmt::runtime(decision.by_request ? "see its permissions: meshctl intentions show {} {}" : "meshctl intentions allow {} {}"), source_, service));
+        !decision.by_request ? allow : is_person ? "see its permissions: meshctl config show service-intentions " + service : fmt::format("see its permissions: meshctl intentions show {} {}", source_, service));
   }
 
   const ProxySnapshot& snapshot_;

@@ -5,6 +5,7 @@
 #include "base/telemetry/log.h"
 #include "model/names.h"
 #include "model/peering/service_key.h"
+#include "model/policy/principal.h"
 #include "net/crypto/crypto.h"
 
 namespace mesh::agent {
@@ -27,6 +28,7 @@ void TrafficSampler::add(Pairs& pairs, const MetricSample& series) {
   };
   if (label(0) != "outbound" && series.name != kHttpFailuresMetric && !model::is_peer_key(label(1))) return;
   if (model::is_gateway_listener(label(2))) return;  // the call tally counts these by backend
+  if (label(1) == model::kAnyPerson) return;         // and these by name
   key_ = series.name;
   for (const auto& [name, text] : series.labels) key_.append(1, '\0').append(text);
   Previous& previous = previous_[key_];
@@ -82,7 +84,13 @@ void TrafficReports::collect() {
 
 void TrafficReports::report(std::vector<model::PairCounts> parts) {
   --collecting_;
+  // The observer looks for harm to services.
+  const auto is_person = [](const model::PairCounts& pair) { return model::is_person_source(pair.source); };
+  std::vector<model::PairCounts> people;
+  std::ranges::copy_if(parts, std::back_inserter(people), is_person);
+  std::erase_if(parts, is_person);
   if (observer_) observer_(parts);
+  std::ranges::move(people, std::back_inserter(parts));
   model::TrafficReport sampled = sampler_.sample(metrics_);
   for (model::PairCounts& pair : sampled.pairs) parts.push_back(std::move(pair));
   const bool last = static_cast<bool>(on_flushed_);

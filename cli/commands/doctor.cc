@@ -299,7 +299,7 @@ Result<model::Diagnosis> probe_from_source(Invocation& run, const std::string& q
 void note_recent_failures(Invocation& run, Client& client) {
   std::string note = recent_failures(client, {run.argument(0), run.argument(1)});
   if (note.empty()) return;
-  if (!run.has("probe")) note += "; add --probe to test each hop";
+  if (!run.has("probe") && !model::is_principal_source(run.argument(0))) note += "; add --probe to test each hop";
   if (terminal().interactive && !run.json()) run.print(paint(Tone::Warning, "warning: " + note) + "\n");
   else print_warnings({note});
 }

@@ -6,6 +6,8 @@
 #include "model/plan/config_entries.h"
 #include "cli/invocation.h"
 #include "model/names.h"
+#include "model/plan/previewed_people.h"
+#include "model/policy/people_list.h"
 #include "model/policy/rule_source.h"
 #include "model/routing/entry_json.h"
 #include "model/routing/normalize_entry.h"
@@ -90,10 +92,22 @@ Result<std::vector<model::Peering>> present_peerings(Client& client) {
   return peerings;
 }
 
+// Flows list only the groups that the mesh knows. The others need acl:read.
+static Status add_calling_people(Client& client, const std::vector<model::Intention>& rules, const std::vector<model::Flow>& flows, model::Catalog& sites) {
+  if (std::ranges::none_of(flows, model::is_person_source, &model::Flow::source) || std::ranges::none_of(rules, model::is_group_source, &model::Intention::source)) return {};
+  const auto json = client.get_json("/v1/mesh/people");
+  if (!json.ok()) return model::add_people_of(sites, flows);
+  MESH_TRY(people, read_response<model::PeopleList>(*json));
+  for (const model::ListedPrincipal& one : people.principals)
+    MESH_TRY_STATUS(model::add_principal(sites, {.name = one.name, .issuer = one.issuer, .subject = one.subject, .groups = one.groups}));
+  return model::add_new_groups(sites, rules);
+}
+
 Result<model::Catalog> present_sites(Client& client, const std::vector<model::Intention>& rules,
                                      const std::vector<model::Flow>& flows) {
   const auto is_qualified = [](const auto& one) { return model::RuleSource::parse(one.source).is_qualified(); };
   model::Catalog sites;
+  MESH_TRY_STATUS(add_calling_people(client, rules, flows, sites));
   if (std::ranges::none_of(rules, is_qualified) && std::ranges::none_of(flows, is_qualified)) return sites;
   MESH_TRY(entries, read_entries(client, {"exported-services", "sameness-group"}));
   for (const model::ConfigEntry& entry : entries)

@@ -26,6 +26,7 @@ constexpr Duration kTopRefreshPause = seconds(2);
 std::string rate(double value) { return value == 0 ? "-" : fmt::format("{:.{}f}", value, value < 10 ? 1 : 0); }
 std::string percent(double share) { return share == 0 ? "-" : fmt::format("{:.1f}%", 100 * share); }
 std::string time_text(double seconds) { return seconds == 0 ? "-" : fmt::format("{:.1f}ms", 1000 * seconds); }
+std::string waiting_text(double seconds) { return seconds == 0 ? "-" : fmt::format("{:.0f}s", seconds); }
 
 // Released agents do not count calls, so their error share is unknown, not zero.
 std::string error_share_text(const model::PairTraffic& row) {
@@ -37,16 +38,17 @@ std::string terminal_traffic_text(std::vector<model::PairTraffic> pairs) {
   const auto errors_per_second = [](const model::PairTraffic& row) { return row.calls * row.errors; };
   std::ranges::stable_sort(pairs, std::greater<>(), errors_per_second);
   Table table({"SOURCE", "DESTINATION", "DIRECTION", "CALLS/S", "ERRORS", "REFUSED", "FAILED", "MEDIAN", "P99", "MEAN", "TURNS/S", "ERROR-REPLIES",
-               "CONN/S", "REQ/S", "SENT/S", "RECEIVED/S"});
+               "CONN/S", "REQ/S", "SENT/S", "RECEIVED/S", "WAITING"});
   std::vector<std::string> hideable{"RECEIVED/S", "SENT/S", "REQ/S", "CONN/S", "FAILED", "REFUSED", "MEDIAN", "TURNS/S", "DIRECTION"};
   const bool has_replies = std::ranges::any_of(pairs, [](const model::PairTraffic& row) { return row.error_replies.has_value(); });
   hideable.insert(has_replies ? hideable.end() : hideable.begin(), "ERROR-REPLIES");
+  if (std::ranges::none_of(pairs, [](const model::PairTraffic& row) { return row.waiting > 0; })) hideable.insert(hideable.begin(), "WAITING");
   table.allow_hiding(std::move(hideable));
   for (const model::PairTraffic& row : std::span(pairs).first(std::min(pairs.size(), kRowsShown))) {
     const Tone tone = row.errors > 0 ? Tone::Bad : Tone::Plain;
     table.add({row.source, row.destination, row.direction, rate(row.calls), error_share_text(row), percent(row.refused), percent(row.failed),
                time_text(row.median), time_text(row.p99), measured_time_cell(row.mean), rate(row.turns), measured_share_cell(row.error_replies),
-               rate(row.connections), rate(row.requests), rate(row.sent), rate(row.received)},
+               rate(row.connections), rate(row.requests), rate(row.sent), rate(row.received), waiting_text(row.waiting)},
               {Tone::Plain, Tone::Plain, Tone::Plain, Tone::Plain, tone});
   }
   if (pairs.size() <= kRowsShown) return table.text();
@@ -56,14 +58,14 @@ std::string terminal_traffic_text(std::vector<model::PairTraffic> pairs) {
 std::string text_of(const model::Traffic& traffic) {
   if (terminal().interactive) return terminal_traffic_text(traffic.pairs);
   Table table({"SOURCE", "DESTINATION", "DIRECTION", "CONN/S", "REFUSED", "REQ/S", "FAILED", "MEDIAN", "P99", "SENT/S", "RECEIVED/S", "MEAN", "TURNS/S",
-               "ERROR-REPLIES"});
+               "ERROR-REPLIES", "WAITING"});
   for (std::size_t i = 0; i < std::min(traffic.pairs.size(), kRowsShown); ++i) {
     const model::PairTraffic& row = traffic.pairs[i];
     // This table has no ERRORS column, and a failed call need not be a connection or a request.
     const double failed = row.refused == 0 ? std::max(row.failed, row.errors) : row.failed;
     table.add({row.source, row.destination, row.direction, rate(row.connections), percent(row.refused), rate(row.requests), percent(failed),
                time_text(row.median), time_text(row.p99), rate(row.sent), rate(row.received), measured_time_cell(row.mean), rate(row.turns),
-               measured_share_cell(row.error_replies)});
+               measured_share_cell(row.error_replies), waiting_text(row.waiting)});
   }
   std::string out = table.text();
   if (traffic.pairs.size() > kRowsShown) out += fmt::format("the busiest {} of {}; --json has all\n", kRowsShown, traffic.pairs.size());
@@ -122,6 +124,14 @@ Status show_traffic(Invocation& run, const M& message) {
   return {};
 }
 
+// Released agents do not report waiting calls.
+Status show_host_traffic(Invocation& run, model::Traffic traffic, const std::string& node = {}) {
+  const auto json = run.get_json("/v1/mesh/connections?waiting" + node);
+  const auto open = json.ok() ? read_response<model::LiveConnections>(*json) : json.error();
+  if (open.ok()) model::add_waiting_calls(traffic, *open);
+  return show_traffic(run, traffic);
+}
+
 template <Message M>
 Status show_remote_sample(Invocation& run, std::string path) {
   MESH_TRY(client, run.client(seconds(30)));
@@ -129,7 +139,8 @@ Status show_remote_sample(Invocation& run, std::string path) {
   if (run.has("for")) path += "&for=" + url_escape(run.flag("for"));
   MESH_TRY(json, client->get_json(path + node));
   MESH_TRY(sample, read_response<M>(json));
-  return show_traffic(run, sample);
+  if constexpr (std::same_as<M, model::Traffic>) return show_host_traffic(run, std::move(sample), node);
+  else return show_traffic(run, sample);
 }
 
 Status show_mesh_traffic(Invocation& run) {
@@ -157,7 +168,7 @@ Status sample_traffic(Invocation& run) {
   if (run.has("all")) return show_mesh_traffic(run);
   if (run.has("node")) return show_remote_sample<model::Traffic>(run, "/v1/mesh/traffic?");
   MESH_TRY(read, read_twice(run, "2s"));
-  return show_traffic(run, model::traffic_between(read.before, read.after, read.apart));
+  return show_host_traffic(run, model::traffic_between(read.before, read.after, read.apart));
 }
 
 // Returns only on an error. If the agent is away for a while, its error replaces the table.
@@ -204,7 +215,9 @@ std::vector<Command> top_commands() {
                       "such as a second with dropped datagrams. Outbound traffic comes from this host's\n"
                       "applications, and inbound traffic from other hosts.\n\n"
                       "MEAN is the response time of a request or a TCP turn, such as a database query. ERROR-REPLIES is\n"
-                      "the share of Redis or PostgreSQL replies that report an error. n/a means not measured.\n\n"
+                      "the share of Redis or PostgreSQL replies that report an error. n/a means not measured.\n"
+                      "WAITING is how long this host's oldest open call has had no response, from 1s on.\n"
+                      "People appear together as person/*; --all names them.\n\n"
                       "On a terminal, the table refreshes until Ctrl-C and lists the pairs with the most errors first.\n"
                       "It adds CALLS/S and ERRORS, the share of calls that failed or that the mesh rejected.",
            .flags = {{.name = "for", .value = "TIME", .help = "sampling interval (default: 2s), or past period with --all (default: 1m)"},

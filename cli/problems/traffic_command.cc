@@ -23,7 +23,12 @@ std::string traffic_error_cell(double calls, double share) {
 }
 
 std::string traffic_latency_cell(double latency) {
-  return latency == 0 ? "-" : fmt::format("{:.1f}ms", 1000 * latency);
+  return latency == 0 ? "-" : fmt::format("{:.{}f}ms", 1000 * latency, latency < 0.0001 ? 2 : 1);
+}
+
+// Every HTTP request has a latency, so a group without one has no status either.
+std::string client_error_cell(const model::TrafficGroup& row) {
+  return row.median == 0 && row.client_errors == 0 ? "-" : traffic_error_cell(row.calls, row.client_errors);
 }
 
 // Programs parse the released columns, so new ones come last.
@@ -55,7 +60,7 @@ std::string traffic_groups_text(const model::TrafficHistory& history, std::strin
                                    traffic_rate_cell(row.retried),
                                    traffic_latency_cell(row.median),
                                    traffic_latency_cell(row.p99),
-                                   traffic_error_cell(row.calls, row.client_errors),
+                                   client_error_cell(row),
                                    measured_time_cell(row.mean),
                                    measured_share_cell(row.error_replies)};
     if (by_host) cells.push_back(measured_time_cell(row.round_trip));
@@ -106,27 +111,29 @@ Status show_traffic_history(Invocation& run) {
 }  // namespace
 
 std::vector<Command> traffic_commands() {
-  return {{.path = "traffic",
-           .summary = "Show rates, errors and latency across the mesh",
-           .details = "A call is an HTTP or gRPC request, or a TCP connection that does not carry HTTP.\n"
-                      "ERRORS is the share of calls that failed or that the mesh rejected. RETRIED/S\n"
-                      "counts failed attempts that were repeated. 4XX is the share of applications' client\n"
-                      "errors, which are not in ERRORS. The servers store a day of history.\n\n"
-                      "MEAN is the response time of a request or a TCP turn, such as a database query.\n"
-                      "ERROR-REPLIES is the share of Redis or PostgreSQL replies that report an error.\n"
-                      "ROUND-TRIP, by host or caller-host, is the network's part. n/a means not measured.",
-           .arguments = {{.name = "SERVICE", .help = "only calls to this service", .optional = true}},
-           .flags = {{.name = "by",
-                      .value = "DIMENSION",
-                      .help = "group the calls, with the most errors first; node means host",
-                      .choices = {"instance", "host", "zone", "subset", "path", "status", "reason",
-                                  "caller-host", "node", "caller-node"}},
-                     {.name = "source", .value = "NAME", .help = "only calls from this service"},
-                     {.name = "since", .value = "TIME", .help = "period, from 10s to 24h (default: 5m)"}},
-           .examples = {{"meshctl traffic", "list the service pairs, busiest first"},
-                        {"meshctl traffic api --by instance", "find the failing instance of api"},
-                        {"meshctl traffic db --by host", "tell a slow database from a slow network"}},
-           .run = show_traffic_history}};
+  return {
+      {.path = "traffic",
+       .summary = "Show rates, errors and latency across the mesh",
+       .details = "A call is an HTTP or gRPC request, or a TCP connection that does not carry HTTP.\n"
+                  "ERRORS is the share of calls that failed or that the mesh rejected. RETRIED/S\n"
+                  "counts failed attempts that were repeated. 4XX is the share of applications' client\n"
+                  "errors, which are not in ERRORS. The servers store a day of history.\n\n"
+                  "MEAN is the response time of a request or a TCP turn, such as a database query.\n"
+                  "ERROR-REPLIES is the share of Redis or PostgreSQL replies that report an error.\n"
+                  "ROUND-TRIP, by host or caller-host, is the network's part. n/a means not measured.\n"
+                  "MEDIAN, P99 and 4XX apply only to HTTP, and are - for other protocols.",
+       .arguments = {{.name = "SERVICE", .help = "only calls to this service", .optional = true}},
+       .flags = {{.name = "by",
+                  .value = "DIMENSION",
+                  .help = "group the calls, with the most errors first; node means host",
+                  .choices = {"instance", "host", "zone", "subset", "path", "status", "reason", "caller-host",
+                              "node", "caller-node"}},
+                 {.name = "source", .value = "NAME", .help = "only calls from this service or person/NAME"},
+                 {.name = "since", .value = "TIME", .help = "period, from 10s to 24h (default: 5m)"}},
+       .examples = {{"meshctl traffic", "list the service pairs, busiest first"},
+                    {"meshctl traffic api --by instance", "find the failing instance of api"},
+                    {"meshctl traffic db --by host", "tell a slow database from a slow network"}},
+       .run = show_traffic_history}};
 }
 
 }  // namespace mesh::cli

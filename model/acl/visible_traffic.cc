@@ -27,6 +27,20 @@ bool hide_unreadable_ends(const Rights& rights, bool broad, std::string& source,
   return visible;
 }
 
+// Those that match the request's filter, with one row for those that hiding has made equal.
+std::vector<Flow> merged_flows(std::string_view service, std::vector<Flow> flows) {
+  std::map<FlowKey, Flow> merged;
+  for (const Flow& flow : flows) {
+    if (!service.empty() && !same_name(service, flow.source) && !same_name(service, flow.destination))
+      continue;
+    const auto [row, added] = merged.try_emplace(key_of(flow), flow);
+    if (!added) add_flow(row->second, flow);
+  }
+  flows.clear();
+  for (auto& [key, flow] : merged) flows.push_back(std::move(flow));
+  return flows;
+}
+
 bool can_read_node(const Rights& rights, const std::string& node) {
   return node.empty() || rights.allows(to_read(AclResource::Node, node));
 }
@@ -70,24 +84,40 @@ void restrict_coverage(const Rights& rights, bool broad, RecordCoverage& coverag
 }  // namespace
 
 bool owns_service(const Rights& rights, std::string_view name) {
-  if (name.empty() || name == kHiddenEndpoint || is_node_source(name) || is_peer_key(name)) return false;
+  if (name.empty() || name == kHiddenEndpoint || !is_service_source(name) || is_peer_key(name)) return false;
   return rights.allows(by_rule(to_write(AclResource::Service, endpoint_owner(name))));
+}
+
+void hide_people(const Rights& rights, std::string_view service, std::vector<Flow>& flows) {
+  bool hides = false;
+  for (Flow& flow : flows) {
+    if (shown_source(rights, flow.source, flow.destination) != kAnyPerson) continue;
+    flow.source = kAnyPerson;
+    hides = true;
+  }
+  if (hides) flows = merged_flows(service, std::move(flows));
+}
+
+void hide_people(const Rights& rights, std::string_view source, LiveConnections& found) {
+  for (LiveConnection& one : found.connections) {
+    if (shown_source(rights, one.source, one.destination) != kAnyPerson) continue;
+    one.source = kAnyPerson;
+    one.from.clear();
+    if (!one.rule.empty()) one.rule = kHiddenEndpoint;
+  }
+  if (!source.empty())
+    found.total -= std::erase_if(found.connections, [](const auto& one) { return one.source == kAnyPerson; });
 }
 
 std::vector<Flow> visible_flows(const Rights& rights, bool broad, std::string_view service,
                                 std::vector<Flow> flows) {
-  std::map<FlowKey, Flow> merged;
+  std::vector<Flow> visible;
   for (Flow& flow : flows) {
     if (!hide_unreadable_ends(rights, broad, flow.source, flow.destination)) continue;
-    if (!service.empty() && !same_name(service, flow.source) && !same_name(service, flow.destination))
-      continue;
     if (flow.destination == kHiddenEndpoint && !flow.path.empty()) flow.path = "*";
-    const auto [row, added] = merged.try_emplace(key_of(flow), flow);
-    if (!added) add_flow(row->second, flow);
+    visible.push_back(std::move(flow));
   }
-  flows.clear();
-  for (auto& [key, flow] : merged) flows.push_back(std::move(flow));
-  return flows;
+  return merged_flows(service, std::move(visible));
 }
 
 bool restrict_record(const Rights& rights, bool broad, std::string_view service, FlowsResponse& record) {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "model/acl/rights.h"
+#include "model/telemetry/connection.h"
 #include "model/telemetry/flow.h"
 #include "model/telemetry/tap.h"
 
@@ -15,6 +16,11 @@ inline constexpr Need kOwnsSomeService =
 
 // Whether the name is that of a local service, for which a rule gives the caller write access.
 [[nodiscard]] bool owns_service(const Rights& rights, std::string_view name);
+
+// These replace the people whom shown_source() hides with person/*, whatever else the caller may read. They
+// then apply the request's filter again.
+void hide_people(const Rights& rights, std::string_view service, std::vector<Flow>& flows);
+void hide_people(const Rights& rights, std::string_view source, LiveConnections& found);
 
 // These hide unreadable names and their details, and then apply the request's filter again, so that it
 // cannot reveal a name.

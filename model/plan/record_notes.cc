@@ -6,6 +6,7 @@
 
 #include "base/text/time_text.h"
 #include "model/policy/authorize.h"
+#include "model/policy/principal.h"
 
 namespace mesh::model {
 namespace {
@@ -64,6 +65,12 @@ RecordNotes describe_record(const FlowsResponse& record, const Destinations& des
   if (unidentified != 0)
     notes.scope.push_back(fmt::format(
         "Direct callers that are known only by address, so no intention can name them: {}.", unidentified));
+  const auto is_unnamed = [&](const Flow& flow) {
+    return flow.source == kAnyPerson && includes(destinations, flow.destination);
+  };
+  if (std::ranges::any_of(record.flows, is_unnamed))
+    notes.scope.emplace_back(
+        "ACLs hide people's names, so their calls appear as person/* and cannot be tested.");
   for (const RecordGap& gap : coverage.gaps) notes.gaps.push_back("the record is incomplete: " + gap.text);
   return notes;
 }

@@ -77,9 +77,14 @@ Proposal suggest(const FlowsResponse& record, std::string_view service, const st
   std::vector<DirectFlow> direct = record.direct;
   std::erase_if(flows, is_other);
   std::erase_if(direct, [&](const DirectFlow& row) { return is_other(row) || !is_testable(row); });
-  if (scope == SuggestionScope::Pairs) return propose_pairs(flows, direct, present);
+  // A person gets through only by a rule or grant that somebody chose, and neither is to be widened.
+  const auto people = std::erase_if(flows, [](const Flow& flow) { return is_person_source(flow.source); });
+  Proposal proposal =
+      scope == SuggestionScope::Pairs ? propose_pairs(flows, direct, present) : propose(flows, present);
+  if (people != 0)
+    proposal.notes.emplace_back("people's calls are not proposed; their rules and grants stay as they are");
+  if (scope == SuggestionScope::Pairs) return proposal;
 
-  Proposal proposal = propose(flows, present);
   if (std::ranges::any_of(proposal.intentions,
                           [](const Intention& rule) { return !rule.permissions.empty(); }))
     proposal.notes.emplace_back(

@@ -19,6 +19,7 @@ MESH_MESSAGE_TABLE(FlowsResponse, MESH_FLOWS_RESPONSE_FIELDS)
 Verdict verdict_of(const Flow& flow) { return flow.refused != 0 ? Verdict::Refused : flow.granted != 0 ? Verdict::Granted : Verdict::Allowed; }
 
 bool is_valid_caller(std::string_view text) {
+  if (is_person_source(text)) return check_principal_name(text).ok();
   const ServiceKey key = ServiceKey::parse(text);
   const std::size_t prefix = is_node_source(key.name) ? kNodeSourcePrefix.size() : 0;
   return (key.is_local() || is_dns_label(key.peer)) && name_fault(std::string_view(key.name).substr(prefix)).empty();

@@ -160,7 +160,7 @@ Proposal propose(const std::vector<Flow>& flows, const std::vector<Intention>& p
 }
 
 FlowFate fate_of(const Flow& flow, const IntentionRules& rules) {
-  if (verdict_of(flow) == Verdict::Granted) return FlowFate::Same;
+  if (verdict_of(flow) == Verdict::Granted || flow.source == kAnyPerson) return FlowFate::Same;  // or a person whom ACLs hide
   const std::vector<std::string> paths = flow.path.empty() ? std::vector<std::string>(1) : sample_paths(flow.path);
   std::size_t allowed = 0;
   for (const std::string& path : paths) {

@@ -54,8 +54,10 @@ void set_current_verdicts(std::span<Flow> flows, const Catalog& catalog, const R
   const IntentionRules rules = rules_at(catalog, now);
   for (Flow& flow : flows) {
     const bool readable = flow.source != kHiddenEndpoint && flow.destination != kHiddenEndpoint &&
+                          flow.source != kAnyPerson &&
                           rights.allows(intentions_to(flow.destination, AclAccess::Read));
     flow.current = readable ? verdict_for_flow(flow, rules, catalog) : CurrentVerdict::Unknown;
+    if (readable) flow.groups = group_sources_of(catalog, flow.source);
   }
 }
 

@@ -10,8 +10,8 @@
 
 namespace mesh::model {
 
-// Sets `current` of each flow. It is Unknown if an end is hidden, or `rights` cannot read the destination's
-// intentions.
+// Sets `current` and `groups` of each flow. They are unknown if an end is hidden, or `rights` cannot read the
+// destination's intentions.
 void set_current_verdicts(std::span<Flow> flows, const Catalog& catalog, const Rights& rights, WallTime now);
 
 }  // namespace mesh::model

@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "model/names.h"
+#include "model/policy/principal.h"
 #include "model/telemetry/call_result.h"
 #include "model/telemetry/metric_text.h"
 #include "model/telemetry/traffic_counts.h"
@@ -18,6 +19,7 @@ namespace {
 
 constexpr std::string_view kPrefix = "meshd_proxy_";
 constexpr std::string_view kGatewayMetricPrefix = "meshd_gateway_";
+constexpr Duration kWaitingShownMin = seconds(1);
 
 struct FlowSums {
   TrafficCounts counts{};
@@ -89,6 +91,23 @@ Traffic traffic_between(std::string_view before, std::string_view after, Duratio
   const auto rank = [](const PairTraffic& row) { return std::tuple(row.requests + row.connections + row.turns, row.sent + row.received); };
   std::stable_sort(out.pairs.begin(), out.pairs.end(), [&](const PairTraffic& a, const PairTraffic& b) { return rank(a) > rank(b); });
   return out;
+}
+
+void add_waiting_calls(Traffic& traffic, const LiveConnections& open) {
+  std::map<PairKey, Duration> longest;
+  for (const LiveConnection& one : open.connections) {
+    if (one.waiting < kWaitingShownMin) continue;
+    const std::string source(is_person_source(one.source) ? kAnyPerson : std::string_view(one.source));  // as in the metrics
+    Duration& time = longest[{one.side == ConnectionSide::Source ? "outbound" : "inbound", source, one.destination}];
+    time = std::max(time, one.waiting);
+  }
+  const auto as_seconds = [](Duration time) { return std::chrono::duration<double>(time).count(); };
+  for (PairTraffic& row : traffic.pairs)
+    if (const auto found = longest.extract({row.direction, row.source, row.destination})) row.waiting = as_seconds(found.mapped());
+  std::vector<PairTraffic> hanging;
+  for (const auto& [pair, time] : longest)
+    hanging.push_back({.direction = std::get<0>(pair), .source = std::get<1>(pair), .destination = std::get<2>(pair), .waiting = as_seconds(time)});
+  traffic.pairs.insert(traffic.pairs.begin(), hanging.begin(), hanging.end());
 }
 
 }  // namespace mesh::model

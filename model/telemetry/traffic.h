@@ -8,6 +8,7 @@
 
 #include "base/schema/message.h"
 #include "base/time.h"
+#include "model/telemetry/connection.h"
 
 namespace mesh::model {
 
@@ -28,7 +29,7 @@ namespace mesh::model {
   F(14, std::optional<double>, mean, "Mean", "seconds per request or turn; absent if not measured", kOmitEmpty) \
   F(15, double, turns, "Turns", "of TCP connections, per second", kOmitEmpty) \
   F(16, std::optional<double>, error_replies, "ErrorReplies", "share of replies; absent if not measured", kOmitEmpty) \
-  F(17, double, waiting, "Waiting", "seconds that its oldest call has had no response, if that is longer than the sample", kOmitEmpty)
+  F(17, double, waiting, "Waiting", "seconds that its oldest call has had no response, from 1 on", kOmitEmpty)
 struct PairTraffic {
   MESH_MESSAGE(PairTraffic, MESH_PAIR_TRAFFIC_FIELDS)
 };
@@ -40,5 +41,8 @@ struct Traffic {
 
 // Of two readings in the Prometheus text format, taken so far apart. REQUIRES apart > 0.
 [[nodiscard]] Traffic traffic_between(std::string_view before, std::string_view after, Duration apart);
+
+// The metrics count a call when it ends, so they omit a pair whose calls all hang. Adds such pairs at the front.
+void add_waiting_calls(Traffic& traffic, const LiveConnections& open);
 
 }  // namespace mesh::model

@@ -30,12 +30,13 @@ void add_counts(TrafficCounts& total, const Counts& more) {
 // The pair as the caller may see it. Filters apply to these names, so they cannot reveal a hidden one.
 std::optional<EndpointPair> visible_pair(Rights& rights, EndpointPair pair) {
   bool visible = false;
+  pair.first = shown_source(rights, pair.first, pair.second);
   for (std::string_view* name : {&pair.first, &pair.second}) {
     if (!rights.shows(to_read_endpoint(*name)))
       *name = kHiddenEndpoint;
     else if (rights.allows(to_read(AclResource::Operator)))
       visible = true;
-    else if (!is_node_source(*name))
+    else if (is_service_source(*name))
       visible = visible || rights.shows(intentions_to(*name, AclAccess::Read));
   }
   return visible ? std::optional(pair) : std::nullopt;

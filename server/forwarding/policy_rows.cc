@@ -30,11 +30,14 @@ struct PolicyRowWriter {
     }
   }
 
+  // Only a caller who may rewrite a service's rules gets those for people, which a rewrite would else delete.
   void add_intentions() {
-    for (const model::Intention* rule : catalog.intentions())
-      if (selects(rule->destination) &&
-          rights.shows(intentions_to(rule->destination, model::AclAccess::Read)))
+    for (const model::Intention* rule : catalog.intentions()) {
+      const auto access =
+          model::is_principal_source(rule->source) ? model::AclAccess::Write : model::AclAccess::Read;
+      if (selects(rule->destination) && rights.shows(intentions_to(rule->destination, access)))
         rows.push_back({model::kTableIntentions, rule->id, encode(shown(*rule))});
+    }
   }
 
   void add_queries() {

@@ -46,8 +46,14 @@ void validate_flow_report(model::FlowReport& report, const std::string& node_id,
     return model::name_fault(service).empty() &&
            (!restricted || (member != nullptr && model::service_allowed(member->services, service)));
   };
+  // The destination never sees the calls that a forwarding host denies.
+  const auto denied_here = [&](const model::Flow& flow) {
+    return model::is_person_source(flow.source) && flow.refused == flow.count &&
+           context.catalog.forwarders().find(node_id) != nullptr &&
+           context.catalog.has_service(flow.destination);
+  };
   std::erase_if(report.flows, [&](const model::Flow& flow) {
-    return !may_run(flow.destination) || !model::is_valid_caller(flow.source) ||
+    return !(may_run(flow.destination) || denied_here(flow)) || !model::is_valid_caller(flow.source) ||
            flow.method.size() > kFlowMethodBytesMax || flow.path.size() > kFlowPathBytesMax;
   });
   for (model::DirectFlow& flow : report.direct) {

@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "base/telemetry/log.h"
+#include "model/policy/principal.h"
+#include "model/releases.h"
 
 namespace mesh::server {
 namespace {
@@ -120,8 +122,13 @@ void FlowService::read(Request<model::FlowsRequest>& request, net::RpcReply repl
   if (!leads_) return reply.finish(not_flow_leader());
   auto ticket = work_->reserve(request.caller.node_id, kFlowReadCost);
   if (!ticket.ok()) return reply.finish(ticket.error());
-  auto job = [ledger = ledger_, query = std::move(request.message), now = context()] {
-    return encode(ledger->read(query, now));
+  // A released agent would take a person for a service, and show the name to any token.
+  const model::Node* reader = parts_.state().catalog().node(request.caller.node_id);
+  const bool knows_people = reader == nullptr || model::host_supports(*reader, model::kPeopleLevel);
+  auto job = [ledger = ledger_, query = std::move(request.message), knows_people, now = context()] {
+    model::FlowsResponse record = ledger->read(query, now);
+    if (!knows_people) std::erase_if(record.flows, [](const model::Flow& flow) { return model::is_person_source(flow.source); });
+    return encode(record);
   };
   work_->submit(std::move(*ticket), std::move(job),
                 [done = std::move(reply)](Bytes response) mutable { done.finish(std::move(response)); });

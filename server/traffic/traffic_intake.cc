@@ -10,16 +10,17 @@
 namespace mesh::server {
 namespace {
 
-// An agent may report a pair only if it could host one of its ends.
+// An agent may report a pair only if it could host one of its ends, or forwards for people.
 bool may_report_pair(const TrafficIntake::Arrival& from, const model::PairCounts& pair) {
   const std::string_view source = model::to_read_endpoint(pair.source).name;
   const model::ServiceKey destination = model::ServiceKey::parse(pair.destination);
   if (!model::is_valid_caller(pair.source) || !model::is_valid_caller(pair.destination) ||
-      model::is_node_source(destination.name))
+      !model::is_service_source(pair.destination))
     return false;
   if (!from.restricted) return true;
   if (destination.is_local() && model::service_allowed(from.member->services, pair.destination)) return true;
   if (model::is_peer_key(pair.source)) return false;
+  if (model::is_person_source(pair.source)) return from.forwards;
   return model::is_node_source(pair.source) ? model::same_name(source, from.member->name)
                                             : model::service_allowed(from.member->services, source);
 }

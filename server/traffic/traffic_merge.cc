@@ -5,6 +5,7 @@
 #include "base/ascii.h"
 #include "base/text/utf8.h"
 #include "model/names.h"
+#include "model/policy/principal.h"
 
 namespace mesh::server {
 namespace {
@@ -83,6 +84,14 @@ void sanitize_pair(model::PairCounts& pair, std::string_view reporter) {
     limit_counts(slice.latencies, model::kTrafficLatencyBounds.size() + 1);
     limit_counts(slice.extras, static_cast<std::size_t>(model::SliceCount::End));
   }
+}
+
+model::TrafficStepPtr without_people(const model::TrafficStepPtr& step) {
+  const auto is_person = [](const model::PairCounts& pair) { return model::is_person_source(pair.source); };
+  if (std::ranges::none_of(step->pairs, is_person)) return step;
+  auto rest = std::make_shared<model::TrafficStep>(*step);
+  std::erase_if(rest->pairs, is_person);
+  return rest;
 }
 
 std::size_t TrafficMerger::add(const model::PairCounts& pair, std::size_t held) {

@@ -14,6 +14,9 @@ inline constexpr std::size_t kSliceValueBytesMax = 256;
 // Unless `reporter` is empty, it also removes the caller-host slices of other hosts.
 void sanitize_pair(model::PairCounts& pair, std::string_view reporter);
 
+// The same step if no person has called in it.
+[[nodiscard]] model::TrafficStepPtr without_people(const model::TrafficStepPtr& step);
+
 class TrafficMerger {
  public:
   // `held` is the slice memory charged to the pair's reporter, which may use as much as it leaves free.

@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "server/state/members.h"
+#include "server/traffic/traffic_merge.h"
 
 namespace mesh::server {
 namespace {
@@ -63,11 +64,13 @@ void TrafficService::subscribe(UniqueFunction<void(model::TrafficStepPtr)> subsc
 }
 
 void TrafficService::publish(const model::TrafficStepPtr& step) {
-  for (auto& subscriber : subscribers_) subscriber(step);
+  const model::TrafficStepPtr of_services = without_people(step);
+  for (auto& subscriber : subscribers_) subscriber(of_services);
 }
 
 // A replay or catch-up waits until the subscribers release each large step. They would otherwise queue all.
-void TrafficService::publish_paced(const model::TrafficStepPtr& step, UniqueFunction<void()> then) {
+void TrafficService::publish_paced(const model::TrafficStepPtr& stored, UniqueFunction<void()> then) {
+  const model::TrafficStepPtr step = stored == nullptr ? nullptr : without_people(stored);
   if (step != nullptr) publish(step);
   if (step == nullptr || step->pairs.size() <= kTrafficUnpacedPairsMax) return then();
   paced_ = {step, parts_.loop.now() + kTrafficPaceMax, std::move(then)};
@@ -148,10 +151,12 @@ void TrafficService::report(Request<EncodedReport<model::TrafficReport>>& reques
   const auto schedule = next_traffic_report(caller.node_id, hold_range_, parts_.clock.now());
   const MonoTime now = parts_.loop.now();
   const MonoTime due = now + schedule.next;
-  TrafficIntake::Arrival arrival{.node_id = caller.node_id,
-                                 .restricted = caller.kind == net::RpcPeer::Kind::Agent,
-                                 .received = now,
-                                 .next_due = due};
+  TrafficIntake::Arrival arrival{
+      .node_id = caller.node_id,
+      .restricted = caller.kind == net::RpcPeer::Kind::Agent,
+      .forwards = parts_.state().catalog().forwarders().find(caller.node_id) != nullptr,
+      .received = now,
+      .next_due = due};
   if (caller.member != nullptr)
     arrival.member = parts_.state().members().share(caller.member->node_id.text());
   auto job = [intake = intake_, from = std::move(arrival), encoded = std::move(request.message)]() -> Status {

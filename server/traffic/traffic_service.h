@@ -29,7 +29,7 @@ class TrafficService final : public Service {
   void on_role() override;
   // Calls `subscriber` on the raft loop for each recorded step in order, empty steps too, beginning with
   // the stored steps of kTrafficReplayPeriod. Start times can go back if the clock does. Subscribe before the
-  // loop's next iteration.
+  // loop's next iteration. The steps omit people, whose denials and absences say nothing about a service.
   void subscribe(UniqueFunction<void(model::TrafficStepPtr)> subscriber);
   // `covered` tells whether every host could report the step with that start. If not, a step that ends within
   // kTrafficWarmUp of this server's election becomes a gap.
@@ -48,7 +48,7 @@ class TrafficService final : public Service {
 
   void replay(WallTime from, WallTime to);
   void publish(const model::TrafficStepPtr& step);
-  void publish_paced(const model::TrafficStepPtr& step, UniqueFunction<void()> then);
+  void publish_paced(const model::TrafficStepPtr& stored, UniqueFunction<void()> then);
   void on_pace_timer();
   void on_timer();
 

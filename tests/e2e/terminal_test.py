@@ -103,7 +103,7 @@ class Terminal:
         expect(entry["Protocol"] == "http", entry)
         top = self.piped("top", "--for", "100ms").splitlines()[0]
         expect(top == "SOURCE  DESTINATION  DIRECTION  CONN/S  REFUSED  REQ/S  FAILED  "
-                      "MEDIAN  P99  SENT/S  RECEIVED/S  MEAN  TURNS/S  ERROR-REPLIES", top)
+                      "MEDIAN  P99  SENT/S  RECEIVED/S  MEAN  TURNS/S  ERROR-REPLIES  WAITING", top)
 
     def tables_are_colored_fitted_and_sorted(self):
         health = self.shown("health")

@@ -94,6 +94,8 @@ void add_drain_evidence(Call& call, model::DrainStatus& status, model::DrainEvid
       }
     }
     if (++listed.at(caller.direct ? 1 : 0) > model::kDrainCallersListedMax) continue;
+    if (row != visible.end())
+      caller.name = std::string(model::shown_source(call.rights(), caller.name, row->second->service));
     redact_drain_caller(call.rights(), caller);
     if (row == visible.end()) {
       caller.instance = caller.name = model::kHiddenEndpoint;

@@ -11,6 +11,7 @@
 #include "model/plan/effects.h"
 #include "model/plan/intention_file.h"
 #include "model/plan/policy_file.h"
+#include "model/plan/previewed_people.h"
 #include "model/plan/prune.h"
 #include "model/plan/record_notes.h"
 #include "model/plan/route_warnings.h"
@@ -36,6 +37,7 @@ namespace {
 model::FlowsResponse readable_record(const PolicyContext& context, std::string_view service = {}) {
   if (!context.flows.ok()) return {};
   model::FlowsResponse record = *context.flows;
+  model::hide_people(context.reader, service, record.flows);
   model::restrict_record(context.reader, true, service, record);
   model::drop_hidden_rows(record);
   const auto is_other = [service](const auto& row) {
@@ -225,21 +227,29 @@ class PolicyPreview {
   void test_flows() {
     const model::IntentionAction fallback =
         request_.default_action.value_or(context_.catalog.default_action());
-    const auto effects_on = [this](const auto& flow) -> RuleEffects* {
+    model::Catalog sites = context_.catalog;
+    if (const Status added = model::add_new_groups(sites, after_); !added.ok())
+      response_.warnings.push_back(added.error().message);
+    const auto effects_on = [&](const auto& flow) -> RuleEffects* {
       for (const auto* rules : {&after_, &stored_}) {
-        const auto rule = affected_.find(
-            folded_pair(deciding_rule(*rules, flow.source, flow.destination, context_.catalog)));
+        const auto rule =
+            affected_.find(folded_pair(deciding_rule(*rules, flow.source, flow.destination, sites)));
         if (rule != affected_.end()) return &rule->second;
       }
       return nullptr;
     };
-    for (model::ChangedFlow& changed : changed_flows(after_, fallback, record_.flows, context_.catalog))
+    for (model::ChangedFlow& changed : changed_flows(after_, fallback, record_.flows, sites))
       if (RuleEffects* effects = effects_on(changed.flow)) effects->flows.push_back(std::move(changed));
     for (model::DeniedCaller& denied : denied_callers(after_, fallback, record_.direct, context_.catalog))
       if (RuleEffects* effects = effects_on(denied.flow)) effects->direct.push_back(std::move(denied));
   }
 
   void add_intention(const model::Intention& rule, std::string_view change, std::vector<std::string> lines) {
+    if (model::is_person_source(rule.source) &&
+        model::shown_source(context_.reader, rule.source, rule.destination) != model::kAnyPerson &&
+        context_.catalog.principals().find(model::fold_name(rule.source)) == nullptr)
+      response_.warnings.push_back(fmt::format(
+          "the mesh does not know {}; have them sign in once, or use 'meshctl people add'", rule.source));
     const model::Intention* stored = context_.catalog.intention_between(rule.source, rule.destination);
     const std::uint64_t index = stored == nullptr ? 0 : stored->modify_index;
     const bool deleted = change == "deleted";

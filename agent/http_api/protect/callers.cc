@@ -91,6 +91,8 @@ class CallerPlanner {
                                           const model::IntentionRules& enforced) const {
     const PlannedCaller caller{
         .name = source, .source = source, .last_seen = seen.last_seen, .count = seen.count};
+    if (model::is_person_source(source))
+      return with_need(caller, CallerNeed::Nothing, "the rules and grants for people stay as they are");
     if (admits(enforced, source, in_.service)) return caller;
     if (seen.last_allowed == WallTime() || !admits(now_, source, in_.service))
       return with_need(caller, CallerNeed::Nothing, "has no access, and gets none");

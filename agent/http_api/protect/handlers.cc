@@ -7,6 +7,7 @@
 #include "agent/http_api/routes.h"
 #include "base/clock.h"
 #include "base/text/time_text.h"
+#include "model/acl/visible_traffic.h"
 #include "model/policy/intention_check.h"
 
 namespace mesh::agent {
@@ -52,6 +53,7 @@ Result<ProtectRequest> protect_request(Call& call) {
 using RecordJob = UniqueFunction<Status(const model::Catalog&, const model::FlowsResponse&, JsonWriter&)>;
 
 void run_record_job(std::unique_ptr<Call> call, model::FlowsResponse record, RecordJob job) {
+  model::hide_people(call->rights(), {}, record.flows);
   model::Catalog catalog = call->view().catalog;
   ApiJobs& jobs = call->parts().mesh->jobs;
   jobs.run(std::move(call), [run = std::move(job), catalog = std::move(catalog), flows = std::move(record)](

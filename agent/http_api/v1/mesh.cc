@@ -8,6 +8,7 @@
 #include "agent/http_api/routes.h"
 #include "base/clock.h"
 #include "base/text/time_text.h"
+#include "model/acl/viewer.h"
 #include "model/acl/visible_traffic.h"
 #include "model/telemetry/checks.h"
 #include "model/telemetry/flow_verdict.h"
@@ -90,8 +91,10 @@ void answer_explain(std::unique_ptr<Call> call, Explain& explain, std::optional<
   if (question.source.empty() || question.destination.empty()) return call->fail(error(Code::Invalid, "source and destination are required"));
   if (question.method.empty() != question.path.empty()) return call->fail(error(Code::Invalid, "an HTTP request requires both method and path"));
   auto stale = staleness(call->view());
-  explain(std::move(question), [stale = std::move(stale), owner = std::move(route_owner), answer = answer_with_message(std::move(call))](Result<model::Diagnosis> steps) mutable {
+  const bool hides_login = model::shown_source(call->rights(), question.source, question.destination) != question.source;
+  explain(std::move(question), [stale = std::move(stale), hides_login, owner = std::move(route_owner), answer = answer_with_message(std::move(call))](Result<model::Diagnosis> steps) mutable {
     if (steps.ok() && owner) keep_route_findings(*owner, steps->findings);
+    if (steps.ok() && hides_login) std::erase_if(steps->findings, [](const model::Finding& step) { return step.check == "caller"; });
     if (steps.ok() && stale) steps->findings.insert(steps->findings.begin(), std::move(*stale));
     answer(std::move(steps));
   });
@@ -134,7 +137,13 @@ void handlers::mesh_connections(std::unique_ptr<Call> call) {
   auto& list = call->parts().host.connections;
   if (!list) return call->fail(no_data_plane());
   std::string source = service_named(*call, "source"), destination = service_named(*call, "destination");
-  list(std::move(source), std::move(destination), answer_with_message(std::move(call)));
+  const bool waiting = call->target().flag("waiting");
+  const model::Rights reader = call->rights();
+  list(source, std::move(destination), [source, waiting, reader, answer = answer_with_message(std::move(call))](Result<model::LiveConnections> found) mutable {
+    if (found.ok()) model::hide_people(reader, source, *found);
+    if (found.ok() && waiting) found->total -= std::erase_if(found->connections, [](const model::LiveConnection& one) { return one.waiting == Duration{}; });
+    answer(std::move(found));
+  });
 }
 
 Result<model::FlowsRequest> flows_request(const Call& call) {
@@ -157,6 +166,7 @@ void handlers::mesh_flows(std::unique_ptr<Call> call) {
     const bool broad = rights.allows(to_read(model::AclResource::Operator));
     const bool sees_all = broad && reads_all(model::AclResource::Service) && reads_all(model::AclResource::Node);
     if (service.empty()) seen.ports.clear();  // a row for every instance in the mesh
+    model::hide_people(rights, service, seen.flows);
     const bool filtered = !sees_all && model::restrict_record(rights, broad, service, seen);
     net::HttpResponse headers;
     add_filtered_header(headers, filtered, done->target().bearer);

@@ -305,8 +305,11 @@ void Connection::tally_in_flight() {
 // The traffic history takes other connections from the metrics of their source's agent.
 void Connection::tally_end(ReasonCode reason) const {
   if (tallied_open_) worker_.call_tally().count_closed(source_, destination_);
-  if (!direct_ || source_.empty() || destination_.empty() || !worker_.call_tally().enabled()) return;
-  worker_.call_tally().count_direct(source_, destination_, {reason, relay_ ? relay_->bytes_to_destination() : 0, relay_ ? relay_->bytes_to_source() : 0});
+  const bool forwarded = direction_ == Direction::Outbound && source_.is_person();  // the metrics do not name people
+  if (!(direct_ || forwarded) || source_.empty() || destination_.empty() || !worker_.call_tally().enabled()) return;
+  const auto rest = [forwarded](std::uint64_t all, std::uint64_t tallied) { return forwarded ? all - tallied : all; };
+  worker_.call_tally().count_direct(source_, destination_, {reason, relay_ ? rest(relay_->bytes_to_destination(), tallied_.sent) : 0,
+                                                            relay_ ? rest(relay_->bytes_to_source(), tallied_.received) : 0});
 }
 
 bool Connection::awaits_response() const {

@@ -121,8 +121,10 @@ void CallTally::count(const TalliedCall& call) {
   };
   add(pair->total, call.tallied);
   pair->has_direct_calls = pair->has_direct_calls || call.direct;
-  if (call.via_gateway || (call.direct && end.http)) {
+  if (call.via_gateway || (end.http && (call.direct || call.source.is_person()))) {
     ++pair->extra.requests;
+    if (end.reason == ReasonCode::DeniedByIntention || end.reason == ReasonCode::DeniedByDefault)
+      pair->extra.denied += call.source.is_person() ? 1U : 0U;
     pair->extra.failed += call.result == model::CallResult::Failed ? 1U : 0U;
     pair->extra.rejected += call.result == model::CallResult::Rejected ? 1U : 0U;
     pair->extra.sent += call.sent;
@@ -161,6 +163,10 @@ void CallTally::count_in_flight(const CallerName& source, const ServiceName& des
   Row& found = instance_row(*pair, instance, flight.stuck != 0);
   pair->total.times.time += waited;
   found.counts.times.time += waited;
+  if (source.is_person()) {
+    pair->extra.sent += flight.sent;
+    pair->extra.received += flight.received;
+  }
   if (!found.location) return;  // beyond the limit
   pair->has_flights = true;
   found.location->flight.stuck += flight.stuck;

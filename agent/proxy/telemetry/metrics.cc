@@ -4,6 +4,7 @@
 
 #include "agent/proxy/telemetry/turn_meter.h"
 #include "model/peering/qualified_name.h"
+#include "model/policy/principal.h"
 
 namespace mesh::proxy {
 
@@ -34,8 +35,12 @@ MetricOptions expiring(std::string name, std::string help, std::vector<std::stri
   const auto has_remote_caller = [source](const std::vector<std::string>& values) {
     return source < values.size() && model::CallerName::parse(values[source]).is_remote();
   };
+  // Scrapers need no token and store labels for long, and people can be many.
+  const auto merge_people = [source](std::vector<std::string>& values) {
+    if (source < values.size() && model::is_person_source(values[source])) values[source] = model::kAnyPerson;
+  };
   return {.name = std::move(name), .help = std::move(help), .labels = std::move(labels), .series_max = series_max,
-          .expires = true, .is_untrusted = has_remote_caller};
+          .expires = true, .is_untrusted = has_remote_caller, .relabel = merge_people};
 }
 
 MetricOptions pairs(std::string name, std::string help, std::vector<std::string> more = {}) {

@@ -2,20 +2,23 @@
 
 #include <algorithm>
 
+#include "model/policy/principal.h"
+
 namespace mesh::proxy {
 
 void RecentFailures::record(const Event& event, MonoTime now) {
   if (event.source.empty() || event.destination.empty()) return;
+  const std::string_view source = model::is_person_source(event.source) ? model::kAnyPerson : event.source;
   const auto matches = [&](const RecentFailure& group) {
-    return group.reason == event.reason && group.inbound == event.inbound && group.source == event.source &&
+    return group.reason == event.reason && group.inbound == event.inbound && group.source == source &&
            group.destination == event.destination && group.udp == event.udp;
   };
   const auto update = [&](std::vector<RecentFailure>& groups) {
     auto group = std::find_if(groups.begin(), groups.end(), matches);
     if (group == groups.end()) {
       if (groups.size() == kRecentFailuresMax) groups.pop_back();
-      group = groups.insert(groups.end(), {event.inbound, std::string(event.source),
-                                           std::string(event.destination), event.reason, 0, now, event.udp});
+      group = groups.insert(groups.end(), {event.inbound, std::string(source), std::string(event.destination),
+                                           event.reason, 0, now, event.udp});
     }
     group->count = now - group->last > kRecentFailureAge ? 1 : group->count + 1;
     group->last = now;
