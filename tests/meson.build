@@ -123,6 +123,7 @@ e2e_tests = {
   'gateway_settings': {'full': true},
   'client_address': {'needs': needs_bpf + ['[http]']},
   'client_ip': {'needs': needs_bpf + ['[programs]']},
+  'people_address': {'needs': needs_bpf + ['[programs]']},
   'udp': {'needs': needs_bpf},
   'udp_restart': {'needs': needs_bpf, 'args': [build_root, 'stopped'], 'full': true, 'timeout': 600},
   'udp_capture': {'needs': needs_bpf},

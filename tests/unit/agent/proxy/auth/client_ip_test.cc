@@ -1,7 +1,9 @@
 #include "agent/proxy/auth/client_ip.h"
 
+#include "agent/proxy/transport/program_dial.h"
 #include "model/catalog/catalog.h"
 #include "net/host/own_address.h"
+#include "net/socket/namespace_sockets.h"
 #include "tests/test.h"
 #include "tests/unit/agent/proxy/http/bare_calls.h"
 
@@ -186,6 +188,49 @@ TEST_CASE("the pools of the least recent client addresses make room") {
     EXPECT_EQ(pool(number).connections(), 0U);
   }
   EXPECT_EQ(pool(1).connections(), 0U);
+}
+
+TEST_CASE("a person has the placeholder, whatever is reported, and shares no pool") {
+  const CallerName alice = CallerName::parse("person/alice");
+  const ClientIp client = person_client(alice);
+  EXPECT(reported_client(Directory().snapshot, {alice, kNode, ip(kAgent), "203.0.113.9:1"}) == client);
+  BareCalls bare;
+  const LocalInstance& instance = bare.worker.snapshot()->instances->at("db-1");
+  const auto pool = [&](const ClientIp& of) {
+    return &bare.worker.http().for_client(instance, "main", {}, of);
+  };
+  EXPECT(pool(client) == pool(person_client(alice)));
+  EXPECT(pool(client) != pool(person_client(CallerName::parse("person/bob"))));
+  EXPECT(pool(client) != pool({}));
+}
+
+TEST_CASE("a person's placeholder is used for this host and its containers, but not for another machine") {
+  ProxySnapshot snapshot;
+  ServiceBind bind;
+  bind.container_ip = ip("198.51.100.77");
+  snapshot.containers = std::make_shared<const std::vector<ServiceBind>>(1, bind);
+  for (const net::IpAddress& to :
+       {ip("127.0.0.1"), ip("::1"), bind.container_ip, net::namespace_alias("pod")})
+    EXPECT(shown_for_person(snapshot, to).value_or(net::ShownAddresses{}).is_person);
+  EXPECT(!shown_for_person(snapshot, ip("198.51.100.78")));
+}
+
+TEST_CASE("without the helper's route, a person is refused unless the host makes it optional") {
+  if (net::has_client_route()) return;
+  BareCalls bare;
+  const LocalInstance& instance = bare.worker.snapshot()->instances->at("db-1");
+  const auto dial = [&](bool optional) {
+    net::set_person_route_optional(optional);
+    std::optional<std::string> failure;
+    const ProgramDial attempt(
+        bare.worker, instance, *find_dial(instance, "main"), kNever,
+        [&](auto result) { failure = result.ok() ? "" : result.error().message; },
+        person_client(CallerName::parse("person/alice")));
+    EXPECT(net::wait_for(bare.one.loop, [&] { return failure.has_value(); }));
+    return failure.value_or("no result");
+  };
+  EXPECT_EQ(dial(true), "");
+  EXPECT(dial(false).find("meshd-steer has not added the route") != std::string::npos);
 }
 
 }  // namespace mesh::proxy::client_ip_test

@@ -28,4 +28,11 @@ TEST_CASE("version 2 has the addresses in binary, and the caller's proven name i
   EXPECT_EQ(caller_header(ProxyProtocol::V2, at("[fd00::1]:1"), at("[::1]:2"), "web").size(), 12 + 4 + 36 + 6);
 }
 
+TEST_CASE("a person has the placeholder's address, wherever the connection came from") {
+  for (const std::string_view from : {"127.0.0.1:9", "[::1]:9", "10.0.0.1:9"})
+    EXPECT_EQ(caller_header(ProxyProtocol::V1, at(from), at("[::1]:80"), "person/alice"), "PROXY TCP4 247.0.0.1 127.0.0.1 9 80\r\n");
+  EXPECT_EQ(caller_header(ProxyProtocol::V1, at("unix:/run/a.sock"), at("127.0.0.1:80"), "person/alice"), "PROXY TCP4 247.0.0.1 127.0.0.1 0 80\r\n");
+  EXPECT_EQ(caller_header(ProxyProtocol::V2, at("127.0.0.1:9"), at("127.0.0.1:80"), "person/alice").substr(16, 4), Bytes("\xf7\x00\x00\x01", 4));
+}
+
 }  // namespace mesh::proxy::caller_header_test
