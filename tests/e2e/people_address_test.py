@@ -5,13 +5,14 @@ A person does not look like localhost to an application, and the grant warns whe
 """
 
 import contextlib
+import functools
 import json
 import os
 import signal
 
 from harness import PYTHON, Failed, expect, run, waiter
-from mesh import run_steps
-from people_site import PeopleSite
+from mesh import MeshHost, run_steps
+from people_site import ForwardingAddress, PeopleSite, Workstation
 from programs import PostgreSQL, find
 from unit_privileges import as_unit
 
@@ -54,6 +55,15 @@ def report(session, service, header=""):
             body = next((line for line in lines if line.startswith(b"[")), None)
     expect(body, f"{service} did not respond")
     return json.loads(body)
+
+
+def warnings_of(host, *words):
+    return host.host.run([host.programs.meshctl, "intentions", *words, "--address", host.socket])[2]
+
+
+def people_findings(host):
+    findings = json.loads(host.ctl("doctor", "--json", check=False, timeout=60))["Findings"]
+    return [row["Level"] for row in findings if row["Where"].startswith("people calling")]
 
 
 class PeopleAddress:
@@ -148,11 +158,7 @@ class PeopleAddress:
             helper.stop(signal.SIGTERM)
 
     def warnings(self):
-        server = self.site.server
-
-        def of(*words):
-            command = [self.programs.meshctl, "intentions", *words, "--address", server.socket]
-            return server.host.run(command)[2]
+        of = functools.partial(warnings_of, self.site.server)
         for flags in ((), ("--for", "1h", "--why", "test")):
             output = of("allow", "person/dave", "socket", *flags)
             expect("people reach socket through a Unix socket" in output, output)
@@ -165,13 +171,45 @@ class PeopleAddress:
         self.back.host.run([self.programs.steer, "remove", *self.back.steer_place[:4]])
         output = self.psql()
         expect("meshd-steer has not added the route" in output, output)
-        findings = json.loads(self.back.ctl("doctor", "--json", check=False, timeout=60))["Findings"]
-        same([row["Level"] for row in findings if row["Where"].startswith("people calling")], ["error"])
+        same(people_findings(self.back), ["error"])
 
     def without_bpf(self):
         self.back.start_steer("--mode", "nftables")
         eventually("the person is admitted", lambda: self.psql().startswith(PERSON))
 
 
+class LoopbackHost:
+    """A single host whose address is loopback, as in `meshd dev`."""
+
+    def __init__(self, network, programs):
+        self.host = network.hosts[0]
+        self.host.address = "127.0.0.1"
+        self.server = MeshHost(self.host, programs)
+        self.hosts = [self.server]
+        self.workstation = Workstation(self.host, programs, ForwardingAddress(self.server))
+
+    def steps(self):
+        return [self.loopback_host_warns]
+
+    def loopback_host_warns(self):
+        server = self.server
+        self.host.start([PYTHON, "-c", REPORTER, "127.0.0.1:7000"], "reporter",
+                        stop_signal=signal.SIGKILL).read_ready_line()
+        server.add_service_file("app", "services: [{name: app, port: 7000}]")
+        server.init()
+        server.start_daemon("server")
+        server.ctl("wait", timeout=70)
+        server.ctl("people", "enable", server.name)
+        token = server.ctl_json("acl", "token", "create", "--person", "dave")
+        dave = self.workstation.session(token["SecretID"])
+        eventually("the warning", lambda: "look like localhost to app unless meshd-steer is running" in
+                   warnings_of(server, "allow", "person/dave", "app"))
+        eventually("localhost", lambda: report(dave, "app")[0] == "127.0.0.1")
+        same(people_findings(server), ["warning"])
+        server.start_steer()
+        eventually("the person's address", lambda: report(dave, "app")[0] == PERSON)
+        same(people_findings(server), [])
+
+
 if __name__ == "__main__":
-    run_steps("pad", PeopleSite.HOSTS, PeopleAddress)
+    run_steps("pad", PeopleSite.HOSTS, PeopleAddress, LoopbackHost)
