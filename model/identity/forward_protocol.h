@@ -1,5 +1,5 @@
 // What `meshctl forward` and a forwarding host (ports.forward) agree on. See
-// docs/internals/formats/forward.md.
+// docs/internals/formats/people.md.
 #pragma once
 
 #include <cstddef>

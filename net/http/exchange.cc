@@ -209,6 +209,7 @@ void HttpExchange::start(HttpResponse response) {
 }
 
 // The session of an origin server ignores upgrades, so the response bypasses it.
+// It reports the input that follows the request only once HttpHandler::handle() has returned.
 Result<HandedStream> HttpExchange::upgrade(std::string_view protocol) {
   if (connection_ == nullptr || connection_->socket_ == nullptr || connection_->peer_ended_)
     return error(Code::Unavailable, "the client has closed the connection");

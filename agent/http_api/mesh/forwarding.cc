@@ -1,5 +1,5 @@
 // What ports.forward serves to workstations: sign-on, logout and forwarding
-// (docs/internals/formats/forward.md). A request there has only the rights of its own token, and never leaves
+// (docs/internals/formats/people.md). A request there has only the rights of its own token, and never leaves
 // for another node or site.
 #include <algorithm>
 

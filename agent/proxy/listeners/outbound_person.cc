@@ -1,5 +1,5 @@
 // The part of Connection and OutboundConnection that is specific to a person's connection from a workstation.
-// The protocol is in docs/internals/formats/forward.md.
+// The protocol is in docs/internals/formats/people.md.
 #include <algorithm>
 
 #include "agent/proxy/http/http_calls.h"

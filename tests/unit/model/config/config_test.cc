@@ -233,6 +233,16 @@ TEST_CASE("the metrics port is off by default, and requires the networks of its 
   EXPECT_EQ(load_config(folder.sources())->ports.metrics, 8505);
 }
 
+TEST_CASE("the forwarding port is off by default, and requires a certificate but no HTTPS API") {
+  EXPECT_EQ(load_config({})->ports.forward, kPortOff);
+  Folder folder;
+  folder.write("meshd.yaml", "ports: {forward: 8443}");
+  EXPECT(has(load_config(folder.sources()).error().message, "ports.forward needs the files https.certificate"));
+  folder.write("conf.d/https.yaml", "https: {certificate: /etc/a.crt, key: /etc/a.key}");
+  EXPECT_EQ(load_config(folder.sources())->ports.forward, 8443);
+  EXPECT_EQ(load_config(folder.sources())->ports.https, kPortOff);
+}
+
 TEST_CASE("a main file that is missing is an error, a missing conf.d is none") {
   Folder folder;
   EXPECT_EQ(outcome_of(load_config(folder.sources())), Code::NotFound);

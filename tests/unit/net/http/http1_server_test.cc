@@ -756,4 +756,24 @@ TEST_CASE("http server: an upgrade offer is ignored and the target arrives uncha
   EXPECT(contains(client.until("GET /hello"), "GET /a#b \n"));
 }
 
+TEST_CASE("an upgraded connection leaves the server, unless its client has sent more already") {
+  ServerFixture f;
+  const std::string request = "GET /park HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: test/1\r\n\r\n";
+  RawClient client = f.connect();
+  client.send(request);
+  REQUIRE(wait_for(f.loop, [&] { return f.handler.parked.size() == 1; }));
+  HandedStream upgraded = f.handler.parked[0]->upgrade("test/1").value();
+  EXPECT_EQ(client.until("\r\n\r\n"), "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: test/1\r\n\r\n");
+  EXPECT_EQ(f.server.connections(), 0U);
+  const auto stream = take_over(f.loop, std::move(upgraded)).value();
+  stream->write("raw");
+  client.until("\r\n\r\nraw");
+
+  RawClient hasty = f.connect();
+  hasty.send(request + "early");
+  REQUIRE(wait_for(f.loop, [&] { return f.handler.parked.size() == 2; }));
+  EXPECT_EQ(f.handler.parked[1]->upgrade("test/1").error().code, Code::Invalid);
+  EXPECT_EQ(f.server.connections(), 1U);
+}
+
 }  // namespace mesh::net::http1_server_test

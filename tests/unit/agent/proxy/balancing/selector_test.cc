@@ -54,6 +54,35 @@ TEST_CASE("selection limits attempts per target and fails over only from an unre
   EXPECT_EQ(host.exhaust(true), "db:sql ");
 }
 
+TEST_CASE("a person skips the instances of older hosts, and is told why if none is left") {
+  SelectorHost host;
+  const auto set_instances = [&host](int older, int current) {
+    host.add("db", "sql", older + current);
+    auto endpoints = std::make_shared<ServiceEndpoints>(**host.table->find("db"));
+    for (MeshEndpoint& endpoint : std::span(endpoints->ports["sql"]).first(static_cast<std::size_t>(older))) {
+      endpoint.admits_people = false;
+      endpoint.node_id = model::NodeId("old-host");
+    }
+    host.table->set("db", endpoints);
+  };
+  const CallerName person = CallerName::parse("person/alice"), service = CallerName::parse("web");
+  Asked asked{host.service, host.port};
+  asked.caller = &person;
+  set_instances(9, 1);
+  for (int n = 0; n < 10; ++n) {
+    Attempts attempts;
+    REQUIRE(attempts.next(host.selector, asked, host.now));
+    EXPECT_EQ(attempts.endpoint().instance_id, "db9");
+    EXPECT_FALSE(attempts.has_other(host.selector, asked, host.now));
+  }
+  set_instances(2, 0);
+  Attempts refused;
+  EXPECT_FALSE(refused.next(host.selector, asked, host.now));
+  EXPECT(refused.nobody().text.starts_with("db runs on old-host, whose meshd is too old"));
+  asked.caller = &service;
+  EXPECT(Attempts().next(host.selector, asked, host.now));
+}
+
 TEST_CASE("a call to one instance does not rely on its checks") {
   SelectorHost host;
   host.add("db", "sql", 1);
