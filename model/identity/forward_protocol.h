@@ -33,4 +33,7 @@ struct ForwardCheck {
   MESH_MESSAGE(ForwardCheck, MESH_FORWARD_CHECK_FIELDS)
 };
 
+// One line, with the command that grants access.
+[[nodiscard]] std::string denial_for_person(std::string_view person, std::string_view service);
+
 }  // namespace mesh::model

@@ -51,10 +51,7 @@ Result<ForwardPlan> plan_forward(const model::Catalog& catalog, const model::Nod
     return error(Code::Invalid,
                  "the service's name must be a DNS label; only this cluster's services can be forwarded");
   if (!model::rules_for(catalog, service, now).allows_any(plan.check.person, service)) {
-    plan.verdict = error(Code::Denied,
-                         "{0} may not connect to {1}; an operator can grant access with: "
-                         "meshctl intentions allow {0} {1} --for 1h --why REASON",
-                         plan.check.person, service);
+    plan.verdict = error(Code::Denied, "{}", model::denial_for_person(plan.check.person, service));
   } else if (auto port = forwarded_port(catalog, service, question.port); port.ok()) {
     plan.check.port = port->name;
     plan.protocol = port->protocol;

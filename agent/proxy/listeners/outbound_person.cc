@@ -87,7 +87,12 @@ void OutboundConnection::report_connected() {
 
 // Closes in order, because a reset could overtake the line.
 void OutboundConnection::report_refusal(const EndReport& report) {
-  std::string line = fmt::format("{} {}", enum_text(report.reason), report.text);
+  // A resolver may have led to another service than the one that the request was checked for.
+  const bool denied =
+      report.reason == ReasonCode::DeniedByDefault || report.reason == ReasonCode::DeniedByIntention;
+  std::string line =
+      fmt::format("{} {}", enum_text(report.reason),
+                  denied ? model::denial_for_person(source_.text(), destination_.text()) : report.text);
   std::ranges::replace_if(line, [](unsigned char c) { return c < ' '; }, ' ');
   line.resize(std::min(line.size(), model::kForwardLineBytesMax - 1));
   client_->write(line + '\n');
