@@ -239,7 +239,7 @@ class Iperf3(Program):
 
 
 SSHD_CONF = """
-ListenAddress 127.0.0.1:{port}
+ListenAddress {bind}:{port}
 HostKey {folder}/host
 AuthorizedKeysFile {folder}/key.pub
 PermitRootLogin prohibit-password
@@ -253,13 +253,13 @@ Subsystem sftp internal-sftp
 class Sshd(OfRoot):
     """Lets in whoever has its file key, as root."""
 
-    def __init__(self, mesh_host, port=2222):
+    def __init__(self, mesh_host, port=2222, bind="127.0.0.1"):
         super().__init__(mesh_host, "sshd", port)
         os.makedirs(os.path.join(self.own("/run"), "sshd"))
         self.key = os.path.join(self.folder, "key")
         for name in ("host", "key"):
             self.host.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", os.path.join(self.folder, name)])
-        self.write("sshd.conf", SSHD_CONF.format(port=port, folder=self.folder))
+        self.write("sshd.conf", SSHD_CONF.format(bind=bind, port=port, folder=self.folder))
 
     def command(self):
         return self.with_own_folders([find("sshd", "/usr/sbin"), "-D", "-e", "-f", os.path.join(self.folder, "sshd.conf")])
