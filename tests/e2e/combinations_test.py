@@ -40,8 +40,8 @@ class Combinations(Lab):
         try:
             return self.judge.observe(self.back, lambda _: None, nothing)
         finally:
-            for node in self.hosts:
-                node.stop_workloads()
+            for one in self.with_workloads:
+                one.stop_workloads()
 
 
 def main():
@@ -55,7 +55,7 @@ def main():
     options = parser.parse_args()
     become_subreaper()
     with own_group("combinations") as cgroup:
-        run_steps("mix", 3, functools.partial(Combinations, cgroup=cgroup, options=options), independent=True)
+        run_steps("mix", 4, functools.partial(Combinations, cgroup=cgroup, options=options), independent=True)
 
 
 if __name__ == "__main__":

@@ -41,7 +41,7 @@ class Link:
     async def open(self):
         # A caller that is not allowed also tries the name that its own team may have registered.
         caller = self.traffic.caller
-        is_own = caller.is_in_mesh and not caller.is_allowed and self.number % 4 >= 2
+        is_own = caller.is_in_mesh and not (caller.is_allowed or caller.is_remote) and self.number % 4 >= 2
         self.name = f"ant-{self.kind.name}.mesh" if is_own else f"{self.kind.service}.mesh"
         self.ip = self.address
         if is_own or self.kind.dials == "name":
@@ -52,6 +52,8 @@ class Link:
     async def stream(self, port):
         if self.kind.dials == "upstream":
             opening = asyncio.open_unix_connection(self.kind.upstream_path(self.traffic.folder))
+        elif self.kind.dials == "forward":
+            opening = asyncio.open_connection(*self.address.split(":"))
         else:
             opening = asyncio.open_connection(self.ip, port)
         self.reader, self.writer = await asyncio.wait_for(opening, CONNECT_SECONDS)
@@ -168,6 +170,8 @@ class Traffic:
         self.tasks = set()
 
     def address(self):
+        if self.kind.dials == "forward":
+            return Path(self.kind.forward_path(self.folder)).read_text()
         return self.address_file.read_text() if self.kind.dials == "address" else None
 
     def spawn(self, coroutine):

@@ -111,13 +111,15 @@ def drain(lab, strike):
 
 
 def denial(lab, strike):
-    denied, = (caller for caller in strike.node.callers if caller.is_allowed)
-    lab.server.ctl("intentions", "deny", denied.name, "*")
+    denied = [caller for caller in CALLERS.values() if caller.is_allowed and caller.host == strike.node.role]
+    for caller in denied:
+        lab.server.ctl("intentions", "deny", caller.name, "*")
     lab.await_rollout()
-    bar = lab.judge.bar("a service that denies it", lambda call, _: call.caller is denied)
+    bar = lab.judge.bar("a service that denies it", lambda call, _: call.caller in denied)
     lab.judge.await_attempts(4)
     bar.lift()
-    lab.server.ctl("intentions", "allow", denied.name, "*")
+    for caller in denied:
+        lab.server.ctl("intentions", "allow", caller.name, "*")
     lab.await_rollout()
 
 

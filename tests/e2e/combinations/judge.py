@@ -186,7 +186,7 @@ class Judge:
         counts = {node.role: node.losses() - (node.baseline or collections.Counter())
                   for node in self.lab.hosts}
         for (caller, kind), lost in collections.Counter((call.caller, call.kind) for call in losses).items():
-            pair, own = (caller.name, kind.service), counts[caller.host]
+            pair, own = (caller.metric_label, kind.service), counts[caller.host]
             if kind.is_udp:
                 counted = own["udp_dropped", "outbound", *pair] + sum(
                     one["udp_dropped", "inbound", *pair] for one in counts.values())
@@ -239,7 +239,7 @@ class Judge:
         self.await_recovery(strike)
         calls, lost = self.check_losses(strike, may_lose)
         self.check_wire()
-        for one in self.lab.hosts:
+        for one in self.lab.with_workloads:
             one.check_workloads()
         violations, self.violations = self.violations, collections.Counter()
         lines = [f"{count} x {text}" for text, count in sorted(violations.items())]

@@ -10,7 +10,7 @@ class Kind:
     name: str
     protocol: str  # a key of LINKS in caller.py
     listens: str = "port"  # or "range" or "socket"
-    dials: str = "name"  # or "address", which is captured, or "upstream", which is a Unix socket
+    dials: str = "name"  # or "address" (captured), "upstream" (a Unix socket) or "forward" (a person's port)
     settings: dict = field(default_factory=dict)  # further keys of the service definition
 
     @property
@@ -51,6 +51,10 @@ class Kind:
     def upstream_path(self, folder):
         return f"{folder}/to-{self.name}.sock"
 
+    def forward_path(self, folder):
+        """The file with the address that `meshctl forward` printed."""
+        return f"{folder}/to-{self.name}.address"
+
     def definition(self, folder):
         service = {"name": self.service, "process": {"user": str(self.user)}, "exposure": "mesh"}
         if self.is_udp:
@@ -80,6 +84,8 @@ KINDS = {kind.name: kind for kind in (
     Kind("range-captured", "tcp", listens="range", dials="address"),
     Kind("unix", "tcp", listens="socket"),
     Kind("unix-upstream", "http", listens="socket", dials="upstream"),
+    Kind("tcp-forwarded", "tcp", dials="forward"),
+    Kind("http-forwarded", "http", dials="forward"),
 )}
 
 
@@ -90,8 +96,15 @@ class Caller:
     user: int
     is_allowed: bool
     is_in_mesh: bool = True
+    is_remote: bool = False  # it runs on the workstation, and `host` forwards for it
+
+    @property
+    def metric_label(self):
+        return "person/*" if self.is_remote else self.name
 
     def sends(self, kind):
+        if self.is_remote or kind.dials == "forward":
+            return self.is_remote and kind.dials == "forward"
         return self.is_in_mesh or kind.dials == "address"
 
     @property
@@ -106,4 +119,6 @@ CALLERS = {caller.name: caller for caller in (
     Caller("pay-jobs", "server", 4702, is_allowed=True),
     Caller("ant-client", "front", 4703, is_allowed=False),
     Caller("outsider", "front", 4704, is_allowed=False, is_in_mesh=False),
+    Caller("person/pat", "front", 4705, is_allowed=True, is_remote=True),
+    Caller("housemate", "front", 4706, is_allowed=False, is_remote=True),  # dials the person's port
 )}

@@ -2,6 +2,7 @@
 
 `front` has callers, and `back` has the applications. `server` has a caller too, and a second instance of each
 application, which is normally drained so that failover hides no loss.
+A fourth host is a person's workstation.
 """
 
 import collections
@@ -16,14 +17,15 @@ from pathlib import Path
 
 from combinations.judge import REFUSED, Judge
 from combinations.kinds import APPLICATION_USER, CALLERS
+from combinations.person import Person
 from combinations.wire import Wire
+from combinations.workloads import Workloads
 from deadlines import scaled
 from harness import Failed, expect, waiter
 from lifecycle import LifecycleHost
 from manager import Manager
 
 eventually = waiter(55, tolerate=(Failed, OSError))
-E2E = Path(__file__).resolve().parents[1]
 SETTINGS = "silence_timeout: 15s\nlimits: {proxy_threads: 2}\n"
 # So few that the destination reuses ports within seconds, as a busy host does.
 EPHEMERAL_PORTS = "40000 44000"
@@ -34,11 +36,11 @@ SERIES = re.compile(r'^meshd_proxy_(calls|closed|udp_dropped)_total\{(.*)\} (\S+
 NO_LOSS = {"succeeded", "CONNECTED"}
 
 
-class Node(LifecycleHost):
+class Node(LifecycleHost, Workloads):
     def __init__(self, lab, role, host, programs):
         self.lab, self.role = lab, role
         self.verb = "server" if role == "server" else "agent"
-        self.callers = [caller for caller in CALLERS.values() if caller.host == role]
+        self.callers = [caller for caller in CALLERS.values() if caller.host == role and not caller.is_remote]
         self.has_applications = role != "front"
         self.workloads = []
         self.baseline = None  # of losses(); None if the daemon has restarted since
@@ -75,32 +77,10 @@ class Node(LifecycleHost):
                 self.host.run([self.programs.meshctl, "capture", "on", f"user:{caller.user}",
                                *self.steer_place, "--cgroup-dir", self.lab.cgroup])
 
-    def start_workload(self, module, name, user, kinds, *words):
-        lab = self.lab
-        command = ["env", f"PYTHONPATH={E2E}", "RES_OPTIONS=timeout:30", "/usr/bin/python3", "-m",
-                   f"combinations.{module}", str(lab.journal), name, self.sockets, *words,
-                   *(kind.name for kind in kinds)]
-        self.workloads.append(self.host.start(command, f"{module}-{user}", user, stop_signal=signal.SIGKILL,
-                                              pass_fds=[lab.journal]))
-        self.workloads[-1].read_ready_line(30)
-
     def start_applications(self):
         for user in {kind.user for kind in self.lab.kinds if self.has_applications}:
             kinds = [kind for kind in self.lab.kinds if kind.user == user]
             self.start_workload("application", self.role, user, kinds)
-
-    def start_callers(self):
-        for caller in self.callers:
-            if kinds := list(filter(caller.sends, self.lab.kinds)):
-                self.start_workload("caller", caller.name, caller.user, kinds, self.lab.address_file)
-
-    def check_workloads(self):
-        for workload in self.workloads:
-            expect("Traceback" not in workload.log_text(), workload.log_tail())
-
-    def stop_workloads(self):
-        while self.workloads:
-            self.workloads.pop().stop(signal.SIGKILL)
 
     def power_off(self):
         """Leaves only the disk. The kernel resets the connections before the link goes down."""
@@ -154,6 +134,8 @@ class Lab:
         self.nodes = {role: Node(self, role, host, programs)
                       for role, host in zip(("server", "front", "back"), network.hosts)}
         self.hosts = self.server, self.front, self.back = list(self.nodes.values())
+        self.person = Person(self, network.hosts[3], programs)
+        self.with_workloads = [*self.hosts, self.person]
         self.judge = Judge(self, journal_path, Wire(network))
         self.drains = {}
 
@@ -165,6 +147,8 @@ class Lab:
         for node in (self.front, self.back):
             node.join(token)
             node.start_daemon("agent")
+        self.front.wait()
+        self.person.sign_in()
         for caller in CALLERS.values():
             if caller.is_allowed:
                 self.server.ctl("intentions", "allow", caller.name, "*")
@@ -174,11 +158,12 @@ class Lab:
             node.start_applications()
         self.drain(self.server)
         self.announce_address()
-        for node in self.hosts:
-            node.start_callers()
+        for one in self.with_workloads:
+            one.start_callers()
 
     def announce_address(self):
-        """Reconfigures the callers that have the address of `back` written down."""
+        """Reconfigures the callers that have the address of `back` or `front` written down."""
+        self.person.forward()
         Path(self.address_file + ".new").write_text(self.back.host.address)
         os.replace(self.address_file + ".new", self.address_file)
 
