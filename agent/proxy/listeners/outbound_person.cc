@@ -32,9 +32,8 @@ bool Connection::take_person_slot(std::uint32_t max) {
   return true;
 }
 
-// A connection that is not admitted yet is waiting for the snapshot that has its token.
 void Connection::recheck_person() {
-  if (finished_ || !person_ || party_.service.empty()) return;
+  if (finished_ || !person_ || person_->token.empty()) return;
   if (auto ended = check_person_token(*worker_.snapshot(), person_->token)) return cut(std::move(*ended));
   // Only a new connection obtains a certificate, and further requests may need one.
   if (has_identity(*worker_.snapshot(), source_)) return;
@@ -63,13 +62,17 @@ void OutboundConnection::start_for_person() {
                    fmt::format("{} has reached the limit of {} connections through this host; close some",
                                source_, kPersonConnectionsMax),
                    {}});
-  auto is_ready = [this](const ProxySnapshot& latest) {
-    return latest.people->has_token(person_->token) && has_identity(latest, source_);
+  auto is_ready = [this, token = person_->token](const ProxySnapshot& latest) {
+    return !check_person_token(latest, token) && has_identity(latest, source_);
   };
   if (is_ready(*snapshot_)) return call_as_person();
+  // Without its token, recheck_person() leaves the connection alone during the wait.
+  auto resume = [this, token = std::exchange(person_->token, {})](const auto&) {
+    person_->token = token;
+    call_as_person();
+  };
   loading_ = std::make_unique<ServiceWait>(worker_.loop(), worker_.loader(), destination_.text(),
-                                           std::move(is_ready), kCertificateWaitMax,
-                                           [this](const auto&) { call_as_person(); });
+                                           std::move(is_ready), kCertificateWaitMax, std::move(resume));
 }
 
 void OutboundConnection::call_as_person() {
