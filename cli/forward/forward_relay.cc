@@ -1,5 +1,7 @@
 #include "cli/forward/forward_relay.h"
 
+#include <poll.h>
+
 #include <array>
 
 #include "cli/output.h"
@@ -13,6 +15,16 @@ constexpr Duration kForwardStallMax = hours(24 * 365);  // a reader, such as a p
 constexpr Duration kEndedSideInterval = seconds(1);
 
 }  // namespace
+
+bool has_unread_data(const net::Stream& client) {
+  std::array<char, 1> first{};
+  return !client.peek(first).empty();
+}
+
+bool has_hung_up(const net::ByteStream& client) {
+  pollfd socket{.fd = client.descriptor(), .events = POLLRDHUP, .revents = 0};
+  return poll(&socket, 1, 0) == 1 && (socket.revents & POLLRDHUP) != 0;
+}
 
 ForwardRelay::ForwardRelay(std::unique_ptr<net::Stream> client, OnEnd on_end)
     : timer_(client->loop(), [this] { on_timer(); }), on_end_(std::move(on_end)) {
@@ -47,8 +59,7 @@ void ForwardRelay::read_status(ByteView data) {
 
 bool ForwardRelay::has_unsent() const {
   if (is_over()) return lost_data_;
-  std::array<char, 1> first{};
-  if (!client_.ended && !static_cast<const net::Stream&>(*client_.stream).peek(first).empty()) return true;
+  if (!client_.ended && has_unread_data(static_cast<const net::Stream&>(*client_.stream))) return true;
   return connected_ && (host_.stream->queued_bytes() != 0 || !net::is_delivered(host_.stream->descriptor()));
 }
 
@@ -73,6 +84,7 @@ void ForwardRelay::on_timer() {
 void ForwardRelay::abort(End end, const std::string& reason) {
   if (is_over()) return;
   lost_data_ = end != End::Closed && has_unsent();
+  failed_unnoticed_ = end != End::Closed && has_hung_up(*client_.stream);
   timer_.stop();
   for (const Side* side : {&client_, &host_})
     if (side->stream != nullptr) side->stream->reset();

@@ -13,6 +13,10 @@
 
 namespace mesh::cli {
 
+[[nodiscard]] bool has_unread_data(const net::Stream& client);
+// The client has closed its end, so it may never notice a failure.
+[[nodiscard]] bool has_hung_up(const net::ByteStream& client);
+
 class ForwardRelay {
  public:
   enum class End : std::uint8_t {
@@ -36,6 +40,7 @@ class ForwardRelay {
   // Whether the forwarding host has yet to acknowledge something that the client has sent. After a rejection
   // or a cut, whether that was so at the time.
   [[nodiscard]] bool has_unsent() const;
+  [[nodiscard]] bool failed_unnoticed() const { return failed_unnoticed_; }  // see has_hung_up()
 
  private:
   struct Side final : net::StreamObserver {
@@ -65,6 +70,7 @@ class ForwardRelay {
   std::string status_;
   bool connected_ = false;
   bool lost_data_ = false;
+  bool failed_unnoticed_ = false;
   net::Timer timer_;  // for the status line, and then for a side that has ended
   OnEnd on_end_;
 };

@@ -61,11 +61,13 @@ Result<net::Address> ForwardedPort::listen(std::uint16_t port) {
 
 void ForwardedPort::accept(std::unique_ptr<net::Stream> stream) {
   Status admitted = own_user_->admit(*stream);
+  const bool is_other_user = !admitted.ok() && admitted.error().code == Code::Denied;
   if (admitted.ok() && connections_.size() >= kForwardedConnectionsMax)
     admitted = error(Code::Overloaded, "rejected a connection, because {} are already open",
                      kForwardedConnectionsMax);
   if (admitted.ok()) admitted = load_token();
   if (!admitted.ok()) {
+    lost_data_ |= !is_other_user && has_hung_up(*stream) && has_unread_data(*stream);
     stream->reset();
     return report(admitted.error().message);
   }
@@ -94,8 +96,9 @@ void ForwardedPort::on_end(ForwardRelay::End end, const std::string& reason) {
 
 void ForwardedPort::sweep() {
   connections_.remove_if([this](const Connection& one) {
-    lost_data_ |= one.relay->is_over() && one.relay->has_unsent();
-    return one.relay->is_over();
+    if (!one.relay->is_over()) return false;
+    lost_data_ |= one.relay->has_unsent() && (draining_ || one.relay->failed_unnoticed());
+    return true;
   });
 }
 
@@ -128,7 +131,7 @@ bool ForwardedPort::drain(const bool& interrupted) {
     return std::ranges::any_of(connections_, [](const Connection& one) { return one.relay->has_unsent(); });
   };
   listener_->pause();  // the port stays bound, so that no other user can take it yet
-  lost_data_ = false;  // the command has seen earlier failures
+  draining_ = true;
   const MonoTime deadline = loop.now() + kForwardDrainMax;
   while (!loop.run_until([&] { return interrupted || (connections_.empty() && !cut_reason_); },
                          kForwardDrainStep))

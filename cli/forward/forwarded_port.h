@@ -56,7 +56,8 @@ class ForwardedPort {
   std::unique_ptr<net::StreamListener> listener_;
   std::list<Connection> connections_;
   net::Timer sweep_;
-  bool lost_data_ = false;
+  bool draining_ = false;
+  bool lost_data_ = false;                 // that a client had sent, without the client noticing
   std::optional<std::string> cut_reason_;  // set until the cut has been explained
   net::Timer explain_;
   std::unique_ptr<net::Http1Call> explanation_;

@@ -42,10 +42,12 @@ Result<OwnUser> OwnUser::open(const net::Address& listener) {
 Status OwnUser::admit(const net::ByteStream& accepted) {
   const auto client = sockets_.client_of({accepted.remote().address(), accepted.local().address()});
   if (!client.ok() && client.error().code != Code::NotFound)
-    return error(Code::Denied, "rejected a connection whose user is unknown: {}", client.error().message);
+    return error(Code::Unauthenticated, "rejected a connection whose user is unknown: {}",
+                 client.error().message);
   // After a reset, the same ports may already belong to another connection.
   if (!client.ok() || !client->uid || net::is_broken(accepted.descriptor()))
-    return error(Code::Denied, "rejected a connection that was closed before its user could be verified");
+    return error(Code::Unauthenticated,
+                 "rejected a connection that was closed before its user could be verified");
   if (*client->uid == geteuid()) return {};
   return error(Code::Denied, "rejected a connection from UID {}; only UID {} may use this port", *client->uid,
                geteuid());

@@ -13,7 +13,7 @@ class OwnUser {
   // `listener` belongs to this process. Fails unless the kernel can tell its user from all others.
   [[nodiscard]] static Result<OwnUser> open(const net::Address& listener);
 
-  // Denied unless the other end of the accepted connection is known to be this user's.
+  // Errors: Denied if the client is another user's, Unauthenticated if its user is unknown.
   [[nodiscard]] Status admit(const net::ByteStream& accepted);
 
  private:

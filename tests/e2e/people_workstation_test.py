@@ -70,9 +70,9 @@ class UserSshd(Sshd):
 class Workstation(PeopleSite):
     def steps(self):
         return [self.a_login, self.other_addresses, self.exit_statuses, self.an_upload_outlasts_its_command,
-                self.a_response_that_ends_with_its_connection, self.signals_reach_the_command,
-                self.ctrl_c_leaves_the_port_open, self.a_user_namespace, self.through_ssh,
-                self.the_end_of_access_is_explained]
+                self.lost_data_fails_the_command, self.a_response_that_ends_with_its_connection,
+                self.signals_reach_the_command, self.ctrl_c_leaves_the_port_open, self.a_user_namespace,
+                self.through_ssh, self.the_end_of_access_is_explained]
 
     def log_in(self):
         """Only the login is given the address and the CA."""
@@ -118,6 +118,19 @@ class Workstation(PeopleSite):
         script = CONNECT + f"read -r go <&3; head -c {SIZE} /dev/zero >&3"
         self.alice.ctl("forward", "db:sink", "--", "bash", "-c", script)
         self.application.await_log(hashlib.sha256(bytes(SIZE)).hexdigest())
+
+    def lost_data_fails_the_command(self):
+        """The client closes without reading, and the token is unknown or missing when it connects."""
+        secret = self.alice.home / "secret"
+        for replacement in ("unknown", ""):
+            secret.write_text(self.alice.secret)
+            os.chown(secret, USER, USER)
+            # Stopping meshctl makes the client finish before its connection is accepted.
+            script = (f"printf '{replacement}' > {secret}; kill -STOP $PPID; "
+                      "echo data > /dev/tcp/{host}/{port}; kill -CONT $PPID")
+            self.expect_failure(1, "did not reach db", "db", "--secret-file", str(secret),
+                                "--address", self.address.url, "--ca-file", self.address.ca_file,
+                                "--", "bash", "-c", script)
 
     def a_response_that_ends_with_its_connection(self):
         script = CONNECT + r"printf 'GET / HTTP/1.0\r\nHost: web\r\n\r\n' >&3; sleep 0.5; cat <&3"
