@@ -137,7 +137,7 @@ Status ApiLoop::open(const model::Config& config, std::unique_ptr<net::RpcChanne
   MESH_TRY_STATUS(open_https(config).context("while opening HTTPS (ports.https, https)"));
   if (config.ports.forward != model::kPortOff) {
     forward_listener_ = std::make_unique<ForwardListener>(loop(), *api_);
-    MESH_TRY_STATUS(forward_listener_->listen(config, *handshakes_, *https_files_).context("while opening the forwarding port (ports.forward)"));
+    MESH_TRY_STATUS(forward_listener_->listen(config, *https_files_).context("while opening the forwarding port (ports.forward)"));
   }
   if (config.ports.metrics != model::kPortOff) {
     metrics_listener_ = std::make_unique<MetricsListener>(loop(), metrics_, config.http_config);
@@ -169,10 +169,10 @@ Status ApiLoop::open_http(const model::Config& config) {
 
 Status ApiLoop::open_https(const model::Config& config) {
   if (!config.ports.need_https_files()) return {};
-  handshakes_ = std::make_unique<net::HandshakePool>(net::HandshakePoolOptions{.threads = 1, .thread_name = "api-tls"});
   MESH_TRY(files, HttpsFiles::read(config.https));
   https_files_ = std::make_unique<HttpsFiles>(loop(), std::move(files));
   if (config.ports.https == model::kPortOff) return {};
+  handshakes_ = std::make_unique<net::HandshakePool>(net::HandshakePoolOptions{.threads = 1, .thread_name = "api-tls"});
   for (const std::string& address : config.https_addresses()) {
     MESH_TRY(ip, net::IpAddress::parse(address).context("client"));
     MESH_TRY_STATUS(http_->listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.https)), *handshakes_, [this] { return https_files_->tls(); }));

@@ -77,11 +77,13 @@ void Worker::forward(ForwardedClient client) {
   connections_.add(std::move(connection));
 }
 
-// No destination sees this call, so it would be missing from the flows.
+// No destination sees this call, so it would be missing from the flows and metrics.
 void Worker::record_denial(const ForwardedClient& client) {
   const model::Decision decision = authorize(*context_.snapshot(), client.person, client.service);
   if (decision.allowed) return;
   context_.admission().flows().count(CallerName::parse(client.person), client.service, decision);
+  context_.metrics().accepted(Direction::Outbound);
+  context_.metrics().closed(Direction::Outbound, client.person, client.service, decision.reason);
   LOG_INFO("denied a person's connection", {"person", client.person}, {"service", client.service}, {"token", client.token});
 }
 

@@ -19,14 +19,14 @@ constexpr net::HttpServerLimits kForwardLimits{.body_bytes_max = 64 * 1024,
 ForwardListener::ForwardListener(net::Loop& loop, agent::HttpApi& api)
     : api_(api), server_(loop, *this, kForwardLimits) {}
 
-Status ForwardListener::listen(const model::Config& config, net::HandshakePool& pool,
-                               const HttpsFiles& files) {
+Status ForwardListener::listen(const model::Config& config, const HttpsFiles& files) {
   MESH_TRY(ip, net::IpAddress::parse(config.bind).context("bind"));
-  return server_.listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.forward)), pool, [&files] {
-    net::TlsServerOptions options = files.tls();
-    options.alpn = {"http/1.1"};
-    return options;
-  });
+  return server_.listen(net::Endpoint(ip, static_cast<std::uint16_t>(config.ports.forward)), handshakes_,
+                        [&files] {
+                          net::TlsServerOptions options = files.tls();
+                          options.alpn = {"http/1.1"};
+                          return options;
+                        });
 }
 
 }  // namespace mesh::daemon

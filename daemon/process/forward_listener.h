@@ -1,5 +1,5 @@
 // The listener of ports.forward, for people's workstations. HttpApi::handle_workstation() serves it. Its
-// connections do not count against those of the API. API loop.
+// connections and handshakes do not count against those of the API. API loop.
 #pragma once
 
 #include <memory>
@@ -16,7 +16,7 @@ class ForwardListener final : net::HttpHandler {
   ForwardListener(net::Loop& loop, agent::HttpApi& api);
 
   // Binds ports.forward on the address `bind`.
-  Status listen(const model::Config& config, net::HandshakePool& pool, const HttpsFiles& files);
+  Status listen(const model::Config& config, const HttpsFiles& files);
 
  private:
   void handle(net::HttpRequest request, const net::HttpPeer& peer,
@@ -25,6 +25,7 @@ class ForwardListener final : net::HttpHandler {
   }
 
   agent::HttpApi& api_;
+  net::HandshakePool handshakes_{{.threads = 1, .thread_name = "forward-tls"}};
   net::HttpOriginServer server_;
 };
 

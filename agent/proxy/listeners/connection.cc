@@ -132,6 +132,7 @@ void Connection::hold_flow(const model::Decision& decision) {
 }
 
 void Connection::recheck() {
+  recheck_person();
   if (finished_) return;
   if (auto rejection = worker_.admission().recheck_export(source_, destination_)) return cut(std::move(*rejection));
   if (http_) return http_->recheck();

@@ -87,7 +87,6 @@ void ConnectionTable::recheck_peers(const ProxySnapshot& before) {
 
 void ConnectionTable::recheck_adopted(Connection& connection) const {
   connection.recheck_peer(without_expired(unknown_roots({&connection}), *worker_.snapshot()->identities));
-  connection.recheck_person();
   connection.recheck();
 }
 

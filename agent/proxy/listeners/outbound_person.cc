@@ -35,6 +35,11 @@ bool Connection::take_person_slot(std::uint32_t max) {
 void Connection::recheck_person() {
   if (finished_ || !person_ || person_->token.empty()) return;
   if (auto ended = check_person_token(*worker_.snapshot(), person_->token)) return cut(std::move(*ended));
+  // The destination's agent does the same, unless it is cut off from the servers.
+  for (const std::string& service : {destination_.text(), party_.service})
+    if (!service.empty() && !worker_.snapshot()->rules->allows_any(source_.text(), service))
+      return cut({ReasonCode::NoLongerAllowed, "policy changed",
+                  authorize(*worker_.snapshot(), source_.text(), service).rule});
   // Only a new connection obtains a certificate, and further requests may need one.
   if (has_identity(*worker_.snapshot(), source_)) return;
   if (http_ && !http_->is_ending()) http_->shut_down(kNever);
