@@ -11,6 +11,7 @@ from key_features import KeyFeatures
 from manager import Manager
 from mesh_api_features import MeshApiFeatures
 from mixed_mesh import MixedMesh
+from people_features import PeopleFeatures
 from replication_features import ReplicationFeatures
 from security_features import SecurityFeatures
 
@@ -32,6 +33,7 @@ class From01(MixedMesh):
                 self.first_agent, self.tls_versions, self.compare_data, *HttpFeatures(self).steps(),
                 EntryFeatures(self).new_entries_with_released_agents, *FleetFeatures(self).steps(),
                 KeyFeatures(self).long_keys_with_released_agents,
+                PeopleFeatures(self).people_with_released_agents,
                 MeshApiFeatures(self).remote_diagnostics_need_opt_in,
                 MeshApiFeatures(self).relay_with_released_agents,
                 ReplicationFeatures(self).subscriptions_with_released_agents,

@@ -6,6 +6,7 @@ from graceful_upgrade import GracefulUpgrade
 from harness import expect
 from http_features import HttpFeatures
 from key_features import KeyFeatures
+from people_features import PeopleFeatures
 from secret_features import SecretFeatures
 
 
@@ -28,7 +29,8 @@ class From02(GracefulUpgrade):
                 self.readable.readable_secrets_with_a_released_agent,
                 self.released_agent_reads_the_history, self.first_agent,
                 self.keys.long_keys_with_released_agents,
-                self.entries.new_entries_with_released_agents, self.compare_data,
+                self.entries.new_entries_with_released_agents,
+                PeopleFeatures(self).people_with_released_agents, self.compare_data,
                 *HttpFeatures(self).steps(), self.released_host_joins_and_restarts_offline,
                 self.agents_can_still_roll_back, self.released_process_follows_policy_while_draining,
                 # A new field makes draining gateways of the release close the connection to the peer.

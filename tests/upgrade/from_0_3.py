@@ -7,6 +7,7 @@ from graceful_upgrade import GracefulUpgrade
 from harness import expect
 from http_features import HttpFeatures
 from key_features import KeyFeatures
+from people_features import PeopleFeatures
 from secret_features import SecretFeatures
 
 
@@ -23,7 +24,8 @@ class From03(GracefulUpgrade):
                 self.compare_data, self.write_with_the_new_version, self.roll_back, self.compare_data,
                 self.upgrade_the_servers,
                 self.servers_cannot_roll_back if self.raises_level else self.servers_can_still_roll_back,
-                self.first_agent, self.drain_with_released_agents, self.mixed_versions, self.compare_data,
+                self.first_agent, self.drain_with_released_agents, self.mixed_versions,
+                PeopleFeatures(self).people_with_released_agents, self.compare_data,
                 *HttpFeatures(self).steps(),
                 self.released_host_joins_and_restarts_offline, self.agents_can_still_roll_back,
                 self.released_process_follows_policy_while_draining, self.other_hosts, self.stop_load,
