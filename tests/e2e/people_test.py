@@ -148,12 +148,12 @@ class People(PeopleSite):
             self.server.ctl("rollout", "--wait")
             return error
         for service in ("db", "on-loopback"):
-            expect("local" not in (warning := grant(service)), f"a needless warning: {warning}")
+            expect(not (warning := grant(service)), f"a needless warning: {warning}")
             with self.direct.open(self.alice.secret, service) as connection:
                 address = ipaddress.ip_address(ask(connection, "who").split()[0])
             expect(not address.is_loopback and str(address) != self.back.host.address,
                    f"{service} sees {address}")
-        expect("local" in (warning := grant("on-socket")), f"no warning for a Unix socket: {warning}")
+        expect("Unix socket" in (warning := grant("on-socket")), f"the grant does not warn: {warning}")
         return f"it sees {address}; {warning.strip()}"
 
     def an_instance_on_the_forwarding_host(self):
