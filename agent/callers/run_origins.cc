@@ -33,7 +33,7 @@ std::map<std::string, model::RunOrigin> RunOrigins::find(const std::map<std::str
       if (now->cgroup_id && now->cgroup_id != seen.listener.cgroup_id) {
         if (const net::Cgroup* cgroup = tree().find(*now->cgroup_id))
           seen.path = cgroup->path;
-        else if (!tree().root().empty() && tree().ids().front() == *now->cgroup_id)
+        else if (const auto ids = tree().ids(); !ids.empty() && ids.front() == *now->cgroup_id)
           seen.path = "";
       }
       seen.listener = *now;

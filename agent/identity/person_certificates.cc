@@ -42,15 +42,11 @@ void PersonCertificates::contribute(ProxyFeedInput&, proxy::SourcedParts& parts)
 bool PersonCertificates::is_usable(const std::string& name, const Certificate& certificate) const {
   const model::Catalog& catalog = view_->catalog;
   const WallTime now = wall_now() - view_->clock_ahead.value_or(Duration{});
-  const auto is_live = [&](const std::string& accessor) {
-    const model::AclObjectPtr token = catalog.acl_object(model::AclKind::Token, accessor);
-    return token != nullptr && !token->has_expired(now);
-  };
   const model::Principal* person = catalog.principals().find(name);
   const model::CaRoot* root = root_with_id(catalog, certificate.root_id);
   return person != nullptr && person->id == certificate.person_id && root != nullptr &&
          now + kPersonPruneInterval < certificate.identity->leaf().not_after &&
-         std::ranges::any_of(person->tokens, is_live);
+         !live_logins(catalog, *person, now).empty();
 }
 
 bool PersonCertificates::is_due(const Certificate& certificate) const {

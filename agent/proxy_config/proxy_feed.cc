@@ -414,8 +414,8 @@ void ProxyFeed::take_chains(const ProxyFeedInput& input, proxy::ProxySnapshot& n
 void ProxyFeed::take_rules(const ProxyFeedInput& input, proxy::ProxySnapshot& next) const {
   if (changed(input, {model::kTableAcl, model::kTablePrincipals, model::kTableForwarders}) || input.time >= next.people->until())
     assign(next.people, model::SignedIn(input.catalog, input.time));
-  if (!changed(input, {model::kTableIntentions, model::kTableGrants, model::kTableCluster, model::kTablePeerings, model::kTableExtendedConfig, model::kTablePrincipals}) &&
-      input.time < next.rules->until()) return;
+  if (!changed(input, {model::kTableIntentions, model::kTableGrants, model::kTableCluster, model::kTablePeerings, model::kTableExtendedConfig}) &&
+      !(changed(input, {model::kTablePrincipals}) && model::memberships_changed(input.catalog, previous_)) && input.time < next.rules->until()) return;
   next.rules = std::make_shared<const model::IntentionRules>(next.rules->updated(input.catalog, previous_, input.time));
 }
 

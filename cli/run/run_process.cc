@@ -86,6 +86,9 @@ Result<int> run_in_cgroup(const std::vector<std::string>& words, const std::stri
   if (account) {
     ::setenv("HOME", account->home.c_str(), 1);
     for (const char* name : {"USER", "LOGNAME"}) ::setenv(name, account->name.c_str(), 1);
+    // Every process of that user could read them.
+    for (const char* name : {"CONSUL_HTTP_TOKEN", "CONSUL_HTTP_TOKEN_FILE", "MESHD_TOKEN_FILE"})
+      ::unsetenv(name);
   }
   const std::string procs = folder + "/cgroup.procs";
   const pid_t parent = ::getpid();

@@ -5,19 +5,6 @@
 #include "model/policy/authorize.h"
 
 namespace mesh::model {
-namespace {
-
-// Among a person's groups, a rule that denies wins over one that allows, and that over one that says neither.
-// A rule that cannot reach its permissions, for lack of a request or a token, counts as a denial if one of
-// them is.
-int rank_among_groups(const Decision& decision, bool may_deny_request) {
-  if (decision.allowed) return decision.audited() ? 1 : 2;
-  if (decision.reason != ReasonCode::DeniedByIntention && !decision.token) return 0;
-  if (!decision.by_request) return 4;
-  return may_deny_request ? 3 : 0;
-}
-
-}  // namespace
 
 std::vector<std::vector<std::string_view>> IntentionRules::sources_for_person(std::string_view source) const {
   if (is_group_source(source)) return {{source}, {kAnyPerson}};
@@ -50,17 +37,28 @@ Decision IntentionRules::decide_person(std::string_view source, std::string_view
                                        const HttpFacts* request) const {
   if (const auto grants = match_person(grants_, source, destination); !grants.empty())
     return {true, ReasonCode::Connected, grants.front()->id, true};
-  Decision best;
-  int best_rank = -1;
-  for (const Rule* rule : match_person(rules_, source, destination)) {
-    Decision decision = by_rule(*rule, request, IntentionAction::Deny);
-    const bool has_denial =
-        std::ranges::count(rule->permissions, IntentionAction::Deny, &CompiledPermission::action) != 0;
-    const int rank = rank_among_groups(decision, has_denial);
-    if (rank <= best_rank) continue;
-    best = std::move(decision);
-    best_rank = rank;
+  const std::vector<const Rule*> rules = match_person(rules_, source, destination);
+  // Among a person's groups, whatever one rule denies stays denied. So does a stream of bytes that could hide
+  // such a request.
+  for (const Rule* rule : rules)
+    if (rule->permissions.empty() && rule->action == IntentionAction::Deny)
+      return by_rule(*rule, request, IntentionAction::Deny);
+  bool normalize = false;
+  for (const Rule* rule : rules) {
+    if (rules.size() == 1 ||
+        std::ranges::count(rule->permissions, IntentionAction::Deny, &CompiledPermission::action) == 0)
+      continue;
+    Decision denial = by_rule(*rule, request, IntentionAction::Allow);
+    if (!denial.allowed) return denial;
+    normalize = normalize || denial.path == Decision::Path::Normalize;
   }
+  Decision best;
+  for (const Rule* rule : rules) {
+    Decision decision = by_rule(*rule, request, IntentionAction::Deny);
+    if (rule == rules.front() || (decision.allowed && (!best.allowed || best.audited())))
+      best = std::move(decision);
+  }
+  if (normalize && best.allowed) best.path = Decision::Path::Normalize;
   return best;
 }
 

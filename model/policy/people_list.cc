@@ -4,6 +4,7 @@
 
 #include "model/catalog/catalog.h"
 #include "model/names.h"
+#include "model/policy/signed_in.h"
 
 namespace mesh::model {
 
@@ -29,10 +30,8 @@ PeopleList list_people(const Catalog& catalog, std::string_view name, WallTime n
   for (const Principal* row : rows_of(catalog.principals(), fold_name(name))) {
     if (!name.empty() && !same_name(row->name, name)) continue;
     list.principals.push_back({row->name, row->issuer, row->subject, row->groups});
-    for (const std::string& accessor : row->tokens)
-      if (const AclObjectPtr token = catalog.acl_object(AclKind::Token, accessor);
-          token && !token->has_expired(now))
-        list.principals.back().logins.push_back({accessor, token->expires_at});
+    for (const AclObject* token : live_logins(catalog, *row, now))
+      list.principals.back().logins.push_back({token->id, token->expires_at});
   }
   for (const Forwarder* host : rows_of(catalog.forwarders())) {
     const std::string_view node = catalog.node_name_of(host->node_id.text());

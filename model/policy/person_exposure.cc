@@ -5,7 +5,6 @@
 #include <algorithm>
 
 #include "model/names.h"
-#include "net/address.h"
 
 namespace mesh::model {
 namespace {
@@ -30,8 +29,7 @@ bool is_on_loopback_host(const InstanceView& view) {
 }  // namespace
 
 bool has_loopback_address(const Node& node) {
-  const auto ip = net::IpAddress::parse(node.address);
-  return ip.ok() && ip->is_loopback();
+  return node.address.starts_with("127.") || node.address == "::1";
 }
 
 bool has_rule_for_people(const Catalog& catalog, std::string_view service, WallTime now) {

@@ -5,6 +5,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/time.h"
 #include "model/policy/principal.h"
@@ -12,6 +13,13 @@
 namespace mesh::model {
 
 class Catalog;
+struct AclObject;
+
+// The person's tokens that are live at `now`, oldest first. Borrowed from the catalog.
+[[nodiscard]] std::vector<const AclObject*> live_logins(const Catalog& catalog, const Principal& person,
+                                                        WallTime now);
+// Whether principals differ in more than their tokens, so that rules may decide otherwise.
+[[nodiscard]] bool memberships_changed(const Catalog& catalog, const Catalog& older);
 
 // Null unless the token with this accessor is a person's, and is live at `now`. Linear in the people.
 [[nodiscard]] const Principal* person_of_token(const Catalog& catalog, std::string_view accessor,

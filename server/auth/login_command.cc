@@ -4,7 +4,7 @@
 #include <set>
 
 #include "base/telemetry/log.h"
-#include "model/acl/oidc_login.h"
+#include "model/acl/group_claim.h"
 #include "model/names.h"
 #include "server/auth/token_secret_service.h"
 #include "server/rpc/validate.h"
@@ -21,7 +21,7 @@ std::optional<model::Principal> person_of_login(const model::AclObject& method, 
     return std::nullopt;
   const model::JwtLogin& config = method.method->config;
   std::set<std::string> groups;
-  for (std::string& group : model::mapped_list(config, claims, "groups"))
+  for (std::string& group : model::mapped_list(config, claims, model::kGroupsList))
     if (!group.empty() &&
         model::text_fault(group, model::kPrincipalTextBytesMax).empty())  // no rule names others
       groups.insert(std::move(group));
@@ -49,6 +49,13 @@ Result<model::Command> login_command(const ServiceParts& parts, const model::Acl
   token.rules = std::move(rules);
   if (cluster_supports(parts.state(), model::kPeopleLevel))
     put.person = person_of_login(*method, token, claims);
+  // The login would remove the person from all groups, including those that a rule denies.
+  if (put.person && !model::maps_groups(method->method->config) &&
+      model::issuers_with_groups(catalog).contains(put.person->issuer))
+    return error(
+        Code::Denied,
+        "the auth method {} must map groups in ListClaimMappings, because another one of its issuer does",
+        method->name);
   put.object = std::move(token);
   if (method->method->token_life != Duration{}) put.life = method->method->token_life;
   model::Command command = model::make_command(std::move(put));

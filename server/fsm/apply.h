@@ -46,6 +46,9 @@ void move_management_tokens(Transaction& tx);
 // Makes the token a login of the person with this issuer and subject, who gets a name at the first one.
 [[nodiscard]] Status add_person_login(Transaction& tx, model::Principal person, const std::string& accessor);
 
+// Grants outlast a restore, which may bind their source to another subject.
+void end_grants_of_replaced_principals(Transaction& tx, const model::Catalog& before);
+
 // Does nothing for an empty ciphertext, or unless secrets are readable.
 void store_token_secret(Transaction& tx, const TokenSecret& secret);
 // Erases the secrets whose owners this command has deleted or changed, or all of them unless secrets are readable.

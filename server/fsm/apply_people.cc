@@ -2,8 +2,9 @@
 #include <algorithm>
 #include <set>
 
-#include "model/acl/oidc_login.h"
+#include "model/acl/group_claim.h"
 #include "model/names.h"
+#include "model/policy/signed_in.h"
 #include "server/fsm/apply.h"
 #include "server/state/agent_levels.h"
 
@@ -24,11 +25,11 @@ std::set<std::string> principals_in_rules(const Transaction& tx) {
   return names;
 }
 
-void drop_ended_logins(const Transaction& tx, Principal& person) {
-  std::erase_if(person.tokens, [&tx](const std::string& accessor) {
-    const model::AclObjectPtr token = tx.catalog().acl_object(model::AclKind::Token, accessor);
-    return token == nullptr || token->has_expired(tx.time());
-  });
+std::vector<std::string> live_accessors(const Transaction& tx, const Principal& person) {
+  std::vector<std::string> accessors;
+  for (const model::AclObject* token : live_logins(tx.catalog(), person, tx.time()))
+    accessors.push_back(token->id);
+  return accessors;
 }
 
 bool principals_fit(const model::Catalog& catalog) {
@@ -50,9 +51,9 @@ Status store_principal(Transaction& tx, Principal principal) {
   if (principals_fit(tx.catalog())) return {};
   const std::set<std::string> named = principals_in_rules(tx);
   before.principals().each({}, [&](const Bytes& name, const Principal& row) {
+    if (name == key || !live_accessors(tx, row).empty()) return;
     Principal idle = row;
-    drop_ended_logins(tx, idle);
-    if (name == key || !idle.tokens.empty()) return;
+    idle.tokens.clear();
     idle.groups.clear();
     if (named.contains(name))
       tx.upsert(model::kTablePrincipals, name, std::move(idle), &row);
@@ -85,11 +86,12 @@ Error bound_otherwise(const Principal& row) {
 
 // A rule names a group as its provider does, which is unambiguous while there is only one.
 Status bind_group(Transaction& tx, const std::string& name) {
-  std::set<std::string> issuers;
-  for (const model::AclObjectPtr& method : tx.catalog().acl_objects(model::AclKind::AuthMethod))
-    if (model::is_oidc_method(*method)) issuers.insert(method->method->config.discovery_url);
+  const std::set<std::string> issuers = model::issuers_with_groups(tx.catalog());
   if (issuers.empty())
-    return error(Code::Invalid, "{} can match nobody, because there is no auth method of type oidc", name);
+    return error(
+        Code::Invalid,
+        "{} can match nobody, because no auth method of type oidc maps a claim to {} in ListClaimMappings",
+        name, model::kGroupsList);
   if (issuers.size() > 1)
     return error(
         Code::Invalid,
@@ -120,16 +122,31 @@ Status add_person_login(Transaction& tx, Principal person, const std::string& ac
   const model::Catalog before = tx.catalog();
   if (const Principal* known = person_with_subject(before, person)) {
     person.name = known->name;
-    person.tokens = known->tokens;
+    person.tokens = live_accessors(tx, *known);
   } else if (!person.issuer.empty()) {
     person.name = free_person_name(tx, person.name);
   } else if (const Principal* other = before.principals().find(person.name)) {
     return bound_otherwise(*other);
   }
   person.tokens.push_back(accessor);
-  drop_ended_logins(tx, person);
-  if (person.tokens.size() > model::kPersonLoginsMax) person.tokens.erase(person.tokens.begin());
+  if (person.tokens.size() > model::kPersonLoginsMax) {
+    tx.erase(model::kTableAcl, model::acl_key(model::AclKind::Token, person.tokens.front()));
+    person.tokens.erase(person.tokens.begin());
+  }
   return store_principal(tx, std::move(person));
+}
+
+void end_grants_of_replaced_principals(Transaction& tx, const model::Catalog& before) {
+  for (const model::Grant* grant : before.grants()) {
+    const Principal* meant = before.principals().find(model::fold_name(grant->source));
+    const Principal* named = tx.catalog().principals().find(model::fold_name(grant->source));
+    if (named == nullptr || !is_in_force(*grant, tx.time())) continue;
+    if (meant != nullptr && meant->issuer == named->issuer && meant->subject == named->subject) continue;
+    model::Grant ended = *grant;
+    ended.ended_at = tx.time();
+    ended.ended_by = "a restore";
+    tx.upsert(model::kTableGrants, grant->id, std::move(ended), grant);
+  }
 }
 
 Result<Applied> apply(Transaction& tx, const model::PrincipalPutCommand& body) {

@@ -222,6 +222,7 @@ Status commit(Transaction& tx, const model::RestoreCommand& body) {
   MESH_TRY_STATUS(exchange_rows(tx, std::move(saved)));
   MESH_TRY_STATUS(check_restored_rules(tx.state()));
   MESH_TRY_STATUS(check_restored_keys(tx.state()));
+  end_grants_of_replaced_principals(tx, before);
   erase_removed_nodes(tx);
   erase_former_nodes(tx, before);
   MESH_TRY_STATUS(raise_generation(tx));

@@ -1,5 +1,5 @@
 // Handlers of /v1/mesh/run, for `meshctl run`. They grant nothing: the identity comes from a cgroup that only
-// root can create (agent/callers/run_scopes.h).
+// root can create (net/host/run_scopes.h).
 #include "agent/http_api/audit.h"
 #include "agent/http_api/call.h"
 #include "agent/http_api/routes.h"

@@ -108,6 +108,16 @@ TEST_CASE("a person's request that no permission matches is denied, unless anoth
   EXPECT_FALSE(people.decide("person/alice").allowed);  // a stream of bytes could hide such a request
 }
 
+TEST_CASE("a path that one group denies in any reading is denied, although another group allows it") {
+  People people;
+  people.rule("group/dba", "db", kAllow);
+  people.rule("group/On call", "db", kDeny, {{.action = kDeny, .http = {.path_prefix = "/admin"}}});
+  const HttpFacts plain{"GET", "/wiki", {}, {}};
+  const HttpFacts ambiguous{"GET", "/wiki/..;/admin", {}, {}};
+  EXPECT(people.decide("person/alice", &plain).allowed);
+  EXPECT_FALSE(people.decide("person/alice", &ambiguous).allowed);
+}
+
 TEST_CASE("updated rules follow a person's groups") {
   People people;
   people.rule("group/dba", "db", kAllow);

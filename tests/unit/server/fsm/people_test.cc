@@ -1,5 +1,6 @@
 // Binding names to people and groups, and enabling hosts to forward for them.
 #include "model/policy/signed_in.h"
+#include "server/fsm/apply.h"
 #include "server/rpc/validate.h"
 #include "tests/test.h"
 #include "tests/unit/server/command_maker.h"
@@ -23,8 +24,9 @@ struct Site : Applier {
     const model::Principal* found = model::person_of_token(catalog(), token.id, time);
     return found == nullptr ? token.message : found->name;
   }
-  void add_provider(const std::string& issuer) {
-    const model::AuthMethod method{.type = "oidc", .config = {.discovery_url = issuer}};
+  void add_provider(const std::string& issuer, const std::string& list = "groups") {
+    const model::AuthMethod method{.type = "oidc",
+                                   .config = {.discovery_url = issuer, .lists = {{"roles", list}}}};
     REQUIRE_EQ(run(model::AclPutCommand{
                        .object = {.kind = model::AclKind::AuthMethod, .name = issuer, .method = method}})
                    .code,
@@ -74,6 +76,7 @@ TEST_CASE("a rule needs a known person, whose name then cannot be freed") {
 
 TEST_CASE("a rule binds a group only while there is one provider") {
   Site site;
+  site.add_provider("without-groups", "roles");
   EXPECT_EQ(outcome_of(site.allow("group/DBA")), Code::Invalid);
   site.add_provider("corp");
   REQUIRE(site.allow("group/DBA").ok());
@@ -97,6 +100,34 @@ TEST_CASE("a person has the groups of the latest login, and a limited number of 
   EXPECT(model::person_of_token(site.catalog(), oldest, site.time)->groups == alice.groups);
   site.sign_in(alice);
   EXPECT(model::person_of_token(site.catalog(), oldest, site.time) == nullptr);
+  EXPECT(site.catalog().acl_object(model::AclKind::Token, oldest) == nullptr);
+}
+
+TEST_CASE("a token that takes the accessor of an ended login is not that person's") {
+  Site site;
+  const std::string accessor = site.sign_in(user("alice", "1")).id;
+  site.run(model::AclDeleteCommand{.kind = model::AclKind::Token, .id = accessor});
+  REQUIRE_EQ(site.run(model::AclPutCommand{.object = {.id = accessor, .secret_hash = "other"}}).code, 0);
+  EXPECT(model::person_of_token(site.catalog(), accessor, site.time) == nullptr);
+  const model::Catalog before = site.catalog();
+  site.sign_in(user("alice", "1"));
+  EXPECT(model::person_of_token(site.catalog(), accessor, site.time) == nullptr);
+  EXPECT_FALSE(model::memberships_changed(site.catalog(), before));
+}
+
+TEST_CASE("a restore ends a grant whose source it binds to another subject") {
+  Site site;
+  for (const char* name : {"alice", "bob"}) {
+    site.sign_in(user(name, name));
+    site.run(model::GrantPutCommand{
+        .grant = {.source = user(name, name).name, .destination = "db", .until = site.time + hours(1)}});
+  }
+  Transaction tx(site.state(), {site.index + 1, site.time, {}});
+  tx.put(model::kTablePrincipals, "person/alice", encode(user("alice", "predecessor")));
+  end_grants_of_replaced_principals(tx, site.catalog());
+  REQUIRE_EQ(tx.catalog().grants().size(), 2U);
+  for (const model::Grant* grant : tx.catalog().grants())
+    EXPECT_EQ(is_in_force(*grant, site.time), grant->source == "person/bob");
 }
 
 TEST_CASE("a full table forgets only people without a login or a rule") {
