@@ -6,6 +6,8 @@
 
 #include "cli/output.h"
 #include "model/identity/forward_protocol.h"
+#include "model/reason_code.h"
+#include "net/loop/loop.h"
 #include "net/socket/tcp_limits.h"
 
 namespace mesh::cli {
@@ -13,6 +15,8 @@ namespace {
 
 constexpr Duration kForwardStallMax = hours(24 * 365);  // a reader, such as a pager, may pause indefinitely
 constexpr Duration kEndedSideInterval = seconds(1);
+constexpr Duration kForwardRetryPause = milliseconds(200);
+constexpr Duration kForwardRetryPeriod = seconds(3);
 
 }  // namespace
 
@@ -26,8 +30,12 @@ bool has_hung_up(const net::ByteStream& client) {
   return poll(&socket, 1, 0) == 1 && (socket.revents & POLLRDHUP) != 0;
 }
 
-ForwardRelay::ForwardRelay(std::unique_ptr<net::Stream> client, OnEnd on_end)
-    : timer_(client->loop(), [this] { on_timer(); }), on_end_(std::move(on_end)) {
+ForwardRelay::ForwardRelay(std::unique_ptr<net::Stream> client, UniqueFunction<void()> dial_again,
+                           OnEnd on_end)
+    : retry_until_(client->loop().now() + kForwardRetryPeriod),
+      timer_(client->loop(), [this] { on_timer(); }),
+      dial_again_(std::move(dial_again)),
+      on_end_(std::move(on_end)) {
   client_.adopt(std::move(client));
 }
 
@@ -44,13 +52,24 @@ void ForwardRelay::start(net::HttpConnection host, Duration timeout) {
   read_status(host.early);
 }
 
+// Nothing of the client's has been read yet.
+void ForwardRelay::retry(const std::string& reason) {
+  if (is_over() || client_.stream->loop().now() >= retry_until_) return reject(reason);
+  host_.stream.reset();
+  status_.clear();
+  timer_.start_after(kForwardRetryPause);
+}
+
 void ForwardRelay::read_status(ByteView data) {
   const std::size_t end = data.find('\n');
   status_ += data.substr(0, end == ByteView::npos ? end : end + 1);
   if (status_.size() > model::kForwardLineBytesMax)
     return reject("the forwarding host sent an invalid status");
   if (end == ByteView::npos) return;
-  if (status_ != model::kForwardConnected) return reject(printable(status_.substr(0, status_.size() - 1)));
+  if (status_ != model::kForwardConnected) {
+    const std::string reason = printable(status_.substr(0, status_.size() - 1));
+    return reason.starts_with(enum_text(model::ReasonCode::Draining)) ? retry(reason) : reject(reason);
+  }
   connected_ = true;
   timer_.stop();
   client_.stream->resume_reading();
@@ -73,6 +92,7 @@ void ForwardRelay::check_end() {
 
 // A side that has ended is not read, so its reset would go unnoticed. What it sent before is delivered first.
 void ForwardRelay::on_timer() {
+  if (host_.stream == nullptr) return dial_again_();
   if (!connected_) return reject("the forwarding host did not report a result in time");
   for (Side* side : {&client_, &host_})
     if (side->ended && net::is_broken(side->stream->descriptor()) && side->other.is_flushed() &&
@@ -105,7 +125,7 @@ void ForwardRelay::Side::on_data(ByteView data) {
 }
 
 void ForwardRelay::Side::on_end() {
-  if (!relay.connected_) return relay.reject("the forwarding host closed the connection");
+  if (!relay.connected_) return relay.retry("the forwarding host closed the connection");
   ended = true;
   other.stream->shutdown_write();
   relay.timer_.start_after(kEndedSideInterval);
@@ -123,7 +143,7 @@ void ForwardRelay::Side::on_write_closed() {
 
 void ForwardRelay::Side::on_failed(const Error& error) {
   if (this == &relay.client_) return relay.abort(End::Closed, "");
-  relay.abort(relay.connected_ ? End::Cut : End::Rejected, error.message);
+  relay.connected_ ? relay.abort(End::Cut, error.message) : relay.retry(error.message);
 }
 
 }  // namespace mesh::cli

@@ -27,7 +27,8 @@ class ForwardRelay {
   // Called once, possibly from start(). It must not destroy the relay.
   using OnEnd = UniqueFunction<void(End, const std::string& reason)>;
 
-  ForwardRelay(std::unique_ptr<net::Stream> client, OnEnd on_end);
+  // `dial_again` leads to another call of start(), reject() or retry().
+  ForwardRelay(std::unique_ptr<net::Stream> client, UniqueFunction<void()> dial_again, OnEnd on_end);
   ~ForwardRelay();  // resets whatever has not ended in order
   ForwardRelay(const ForwardRelay&) = delete;
   ForwardRelay& operator=(const ForwardRelay&) = delete;
@@ -35,6 +36,8 @@ class ForwardRelay {
   // `timeout` limits the wait for the status line.
   void start(net::HttpConnection host, Duration timeout);
   void reject(const std::string& reason) { abort(End::Rejected, reason); }
+  // The same, but only after some more attempts, because the forwarding host may be restarting.
+  void retry(const std::string& reason);
 
   [[nodiscard]] bool is_over() const { return !on_end_; }
   // Whether the forwarding host has yet to acknowledge something that the client has sent. After a rejection
@@ -71,7 +74,9 @@ class ForwardRelay {
   bool connected_ = false;
   bool lost_data_ = false;
   bool failed_unnoticed_ = false;
-  net::Timer timer_;  // for the status line, and then for a side that has ended
+  MonoTime retry_until_;
+  net::Timer timer_;  // for a retry or the status line, and then for a side that has ended
+  UniqueFunction<void()> dial_again_;
   OnEnd on_end_;
 };
 

@@ -72,8 +72,14 @@ void ForwardedPort::accept(std::unique_ptr<net::Stream> stream) {
     return report(admitted.error().message);
   }
   Connection& connection = connections_.emplace_back();
-  ForwardRelay& relay = connection.relay.emplace(
-      std::move(stream), [this](ForwardRelay::End end, const std::string& reason) { on_end(end, reason); });
+  connection.relay.emplace(
+      std::move(stream), [this, &connection] { dial(connection); },
+      [this](ForwardRelay::End end, const std::string& reason) { on_end(end, reason); });
+  dial(connection);
+}
+
+void ForwardedPort::dial(Connection& connection) {
+  ForwardRelay& relay = *connection.relay;
   connection.upgrade = client_.begin_upgrade(
       target_.path, model::kForwardUpgrade,
       [this, &relay](net::HttpConnection host) {
@@ -81,7 +87,9 @@ void ForwardedPort::accept(std::unique_ptr<net::Stream> stream) {
         if (!relay.is_over()) relay.start(std::move(host), client_.timeout());
       },
       [this, &relay](const Result<net::HttpResponse>& response) {
-        if (!response.ok()) relay.reject(with_remedy(response.error()).message);
+        if (response.ok()) return;
+        const std::string reason = with_remedy(response.error()).message;
+        response.error().code == Code::Unavailable ? relay.retry(reason) : relay.reject(reason);
       });
 }
 

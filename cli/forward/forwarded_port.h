@@ -45,6 +45,7 @@ class ForwardedPort {
   [[nodiscard]] Status load_token();
   [[nodiscard]] Error with_remedy(const Error& failure) const;
   void accept(std::unique_ptr<net::Stream> stream);
+  void dial(Connection& connection);
   void on_end(ForwardRelay::End end, const std::string& reason);
   void sweep();
   void explain_cut();

@@ -12,10 +12,12 @@ using net::wait_for;
 // The test holds the application's end in `local.a`, and the forwarding host's in `remote.b`.
 struct Relayed {
   explicit Relayed(Bytes early = "CONNECTED\n", Duration timeout = hours(1)) {
-    relay.emplace(std::move(local.b), [this](End how, const std::string& why) {
-      end = how;
-      reason = why;
-    });
+    relay.emplace(
+        std::move(local.b), [this] { ++dials; },
+        [this](End how, const std::string& why) {
+          end = how;
+          reason = why;
+        });
     relay->start({std::move(remote.a), std::move(early)}, timeout);
     local.a->resume_reading();
     remote.b->resume_reading();
@@ -31,6 +33,7 @@ struct Relayed {
   net::StreamPair remote{loop};
   std::optional<End> end;
   std::string reason;
+  int dials = 0;
   std::optional<ForwardRelay> relay;
 };
 
@@ -50,6 +53,16 @@ TEST_CASE("forward: any other status resets the client, and is made printable") 
   test.expect_reset(End::Rejected);
   EXPECT_EQ(test.reason, "NO_INSTANCES none is ?[2Jhealthy");
   EXPECT_EQ(test.local.at_a.received, "");
+}
+
+TEST_CASE("forward: a restarting host is dialed again, and the client's data waits") {
+  Relayed test("DRAINING the agent is restarting\n");
+  test.local.a->write("query");
+  REQUIRE(wait_for(test.loop, [&] { return test.dials == 1; }));
+  net::StreamPair next(test.loop);
+  next.b->resume_reading();
+  test.relay->start({std::move(next.a), "CONNECTED\n"}, hours(1));
+  REQUIRE(wait_for(test.loop, [&] { return next.at_b.received == "query"; }));
 }
 
 TEST_CASE("forward: a rejection remembers that the client's data was lost") {
