@@ -33,11 +33,17 @@ def impatient_calls(call, strike):
     return was_long and (call.kind.is_udp or call.kind.is_pinned)
 
 
+def idle_http_of_people(call, strike):
+    """docs/upgrades.md, below the table. The request was sent on a connection that the restart closed."""
+    was_open = strike.node.role == call.caller.host and call.opened < strike.ended
+    return call.caller.is_remote and call.kind.has_requests and was_open and not call.arrivals
+
+
 def long_requests(call, strike):
     """docs/upgrades.md, the table."""
     is_long = call.habit == "slow" or call.ended - call.sent >= REQUEST_GRACE_SECONDS
     was_cut = call.kind.has_requests and is_long and call.sent < strike.ended
-    return was_cut or impatient_calls(call, strike)
+    return was_cut or impatient_calls(call, strike) or idle_http_of_people(call, strike)
 
 
 def open_connections(call, strike):
@@ -192,7 +198,7 @@ EVENTS = (
     Event("drain", drain, ("back",), negotiated_ports),
     Event("denial", denial, ("front",), anything),
     Event("ca-rotation", ca_rotation, ("server",), nothing),
-    Event("restart", restart, ("back", "front", "server"), nothing),
+    Event("restart", restart, ("back", "front", "server"), idle_http_of_people),
     Event("plain-restart", plain_restart, ("back", "front"), long_requests),
     Event("crash", crash, ("back", "front", "server"), open_connections),
     Event("second-team", second_team, ("back",), nothing),
