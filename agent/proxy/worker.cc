@@ -26,9 +26,10 @@ void Worker::take(ProxySnapshotPtr snapshot) {
     for (Connection* connection : connections_.all()) connection->recheck();
     context_.mirrors().recheck();
   }
-  if (before->identities->trust != now.identities->trust || before->removed != now.removed || before->revoked != now.revoked || before->sites != now.sites ||
-      before->people != now.people || before->person_identities != now.person_identities)
+  if (before->identities->trust != now.identities->trust || before->removed != now.removed || before->revoked != now.revoked || before->sites != now.sites)
     connections_.recheck_peers(*before);
+  else if (before->people != now.people || before->person_identities != now.person_identities)
+    connections_.recheck_people();
   if (before->endpoints != now.endpoints) update_endpoints(*before->endpoints);
   if (before->unloaded != now.unloaded || before->compiling != now.compiling || before->identities != now.identities || before->instances != now.instances ||
       before->callers != now.callers || before->people != now.people || before->person_identities != now.person_identities)
@@ -79,12 +80,12 @@ void Worker::forward(ForwardedClient client) {
 
 // No destination sees this call, so it would be missing from the flows and metrics.
 void Worker::record_denial(const ForwardedClient& client) {
-  const model::Decision decision = authorize(*context_.snapshot(), client.person, client.service);
+  const model::Decision decision = authorize(*context_.snapshot(), client.person.text(), client.service);
   if (decision.allowed) return;
-  context_.admission().flows().count(CallerName::parse(client.person), client.service, decision);
+  context_.admission().flows().count(client.person, client.service, decision);
   context_.metrics().accepted(Direction::Outbound);
-  context_.metrics().closed(Direction::Outbound, client.person, client.service, decision.reason);
-  LOG_INFO("denied a person's connection", {"person", client.person}, {"service", client.service}, {"token", client.token});
+  context_.metrics().closed(Direction::Outbound, client.person.text(), client.service, decision.reason);
+  LOG_INFO("denied a person's connection", {"person", client.person.text()}, {"service", client.service}, {"token", client.token});
 }
 
 void Worker::stop_accepting() {

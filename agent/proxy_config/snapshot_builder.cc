@@ -50,7 +50,8 @@ void SnapshotBuilder::publish() {
                        .connected_until = connected_until_};
   for (const SnapshotSource* source : sources_) source->contribute(input, options_.parts);
   auto next = build(input);
-  publish_timer_.start_at(PublishSchedule::rebuild_time(loop_.now(), input.time, std::min(next->rules->until(), next->people->until())));
+  publish_timer_.start_at(PublishSchedule::rebuild_time(
+      loop_.now(), input.time, std::min(next->rules->until(), next->people->until())));
   if (next == published_) return;
   published_ = next;
   options_.on_snapshot(std::move(next));

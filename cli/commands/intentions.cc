@@ -273,9 +273,13 @@ std::vector<Argument> pair_arguments() {
           {.name = "DESTINATION", .help = "destination service, or * for any service"}};
 }
 
+std::vector<Flag> description_flags() {
+  return {{.name = "description", .value = "TEXT", .help = "human-readable description"},
+          {.name = "replace", .help = "overwrite the intention even if it has HTTP permissions or requires a JWT"}};
+}
+
 std::vector<Command> rule_commands() {
-  const std::vector<Flag> description = {{.name = "description", .value = "TEXT", .help = "human-readable description"},
-                                         {.name = "replace", .help = "overwrite the intention even if it has HTTP permissions or requires a JWT"}};
+  const std::vector<Flag> description = description_flags();
   std::vector<Flag> denying = description;
   denying.push_back({.name = "path", .value = "PREFIX", .help = "match only HTTP requests with this path prefix; repeatable", .repeated = true});
   denying.push_back({.name = "method", .value = "METHOD", .help = "match only HTTP requests with this method; repeatable", .repeated = true});

@@ -269,7 +269,7 @@ Result<std::set<std::string>> MigrateRun::find_differences() {
   };
   for (const model::Intention* rule : importer_.catalog().intentions()) {
     if (rule->source.starts_with("node/") || !rule->permissions.empty() || rule->jwt) continue;
-    if (model::is_principal_source(rule->source)) continue;  // Consul has no people
+    if (model::is_principal_source(rule->source)) continue;               // Consul has no people
     if (model::RuleSource::parse(rule->source).is_qualified()) continue;  // Consul cannot check a peer
     const std::string path = fmt::format("connect/intentions/check?source={}&destination={}",
                                          probe(rule->source), probe(rule->destination));

@@ -109,7 +109,8 @@ def rules():
         ctl("", "intentions allow person/alcie db", Text("does not know person/alcie"), INVALID),
         ctl("", "intentions allow db person/dave", Text("destination"), INVALID),
         ctl("", f"intentions check {ALICE} db", Text("allowed")),
-        ctl("the default is allow", "intentions check person/erin db", Text("do not apply to people"), DENIED),
+        ctl("the default is allow", "intentions check person/erin db",
+            Text("do not apply to people"), DENIED),
         ctl("", "intentions allow 'person/*' db"),
         soon(ctl("", "intentions check person/erin db", Text("allowed"))),
         ctl("", "intentions check person/dave db", Text("denied"), DENIED),
@@ -161,7 +162,8 @@ def permissions():
         get("", "mesh/people", str, 403, token=owner), get("", "mesh/people", dict, token=reader),
         *[put("", f"mesh/{path}", {"Subject": "9"}, str, 403, token=reader)
           for path in ("people/x", "person-token?name=x", "forwarding-hosts/s")],
-        *[delete("", f"mesh/{path}", str, 403, token=reader) for path in ("people/erin", "forwarding-hosts/s")],
+        *[delete("", f"mesh/{path}", str, 403, token=reader)
+          for path in ("people/erin", "forwarding-hosts/s")],
         prints(["intentions", "allow", ALICE, "db", "--secret-file", owner_file], f"{ALICE} -> db: allow\n",
                Text("cannot show whom the rule names.*acl:read")),
         get("the service prefix p reveals no person's rules", "connect/intentions", [], token=prefix),

@@ -33,8 +33,9 @@ void upgrade_for_person(std::unique_ptr<Call> call, const ForwardPlan& plan) {
   auto stream = exchange->upgrade(model::kForwardUpgrade);
   if (!stream.ok()) return exchange->reply(error_response(stream.error()));
   if (stream->state.tls) stream->state.tls->bare_end = false;  // a cut upload must not look complete
-  call->parts().host.forward({std::move(*stream), plan.check.person, call->target().bearer.accessor,
-                              plan.check.service, plan.check.port, plan.protocol});
+  call->parts().host.forward({std::move(*stream), model::CallerName::parse(plan.check.person),
+                              call->target().bearer.accessor, plan.check.service, plan.check.port,
+                              plan.protocol});
 }
 
 void serve_forward(std::unique_ptr<Call> call) {
@@ -55,7 +56,11 @@ void serve_forward(std::unique_ptr<Call> call) {
   if (const Status& verdict = planned->verdict; !verdict.ok()) {
     if (verdict.error().code == Code::Denied &&
         call->view().catalog.mesh_name(planned->check.service) != nullptr)
-      host.forward({{}, planned->check.person, call->target().bearer.accessor, planned->check.service, {}});
+      host.forward({{},
+                    model::CallerName::parse(planned->check.person),
+                    call->target().bearer.accessor,
+                    planned->check.service,
+                    {}});
     return call->fail(verdict.error());
   }
   std::string person = planned->check.person, secret = call->caller().token;

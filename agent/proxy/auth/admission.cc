@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "agent/proxy/auth/caller.h"
-#include "model/identity/person_certificate.h"
 
 namespace mesh::proxy {
 
@@ -72,12 +71,8 @@ Result<CallNames> Admission::identify_peer(std::span<const std::string> uris,
     MESH_TRY(caller, remote_source(uris, *call->site->trust));
     return CallNames{std::move(caller), ServiceName::local(std::move(call->service))};
   }
-  const model::ClusterName cluster{snapshot_->trust_domain, snapshot_->datacenter};
-  const std::string person = model::person_in(uris, cluster);
-  const std::string* name = snapshot_->people->name_of(person);
-  if (!person.empty() && name == nullptr) return error(Code::Unauthenticated, "the certificate is of a person who is not signed in");
-  MESH_TRY(source, name != nullptr ? Result<CallerName>(CallerName::parse(*name)) : source_of(uris, *snapshot_));
-  MESH_TRY(service, service_of(server_name, cluster));
+  MESH_TRY(source, person_or_source_of(uris, *snapshot_));
+  MESH_TRY(service, service_of(server_name, {snapshot_->trust_domain, snapshot_->datacenter}));
   return CallNames{std::move(source), ServiceName::local(std::move(service))};
 }
 

@@ -85,6 +85,16 @@ void ConnectionTable::recheck_peers(const ProxySnapshot& before) {
   worker_.http().recheck_peers(removed);
 }
 
+void ConnectionTable::recheck_people() {
+  const auto is_person = [](const auto& entry) { return entry.first->source().is_person(); };
+  if (std::ranges::none_of(connections_, is_person)) return;
+  for (Connection* connection : all()) {
+    if (!connection->source().is_person()) continue;
+    connection->recheck_person();
+    connection->recheck_peer({});
+  }
+}
+
 void ConnectionTable::recheck_adopted(Connection& connection) const {
   connection.recheck_peer(without_expired(unknown_roots({&connection}), *worker_.snapshot()->identities));
   connection.recheck();

@@ -50,6 +50,8 @@ class ConnectionTable {
   // Closes the connections to agents that the snapshot no longer trusts, and those of people whose access has
   // ended.
   void recheck_peers(const ProxySnapshot& before);
+  // Only the latter. Each login leads here, on every host.
+  void recheck_people();
   // For a connection from another process, whose policy and roots may have been older.
   void recheck_adopted(Connection& connection) const;
 

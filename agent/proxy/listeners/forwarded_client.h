@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <string>
 
+#include "model/peering/qualified_name.h"
 #include "model/service/service.h"
 #include "net/socket/handed_stream.h"
 
@@ -14,10 +15,10 @@ inline constexpr std::uint32_t kPersonConnectionsMax = 256;  // on one forwardin
 
 struct ForwardedClient {
   net::HandedStream stream;
-  std::string person;   // as the source of a rule, folded
-  std::string token;    // its accessor
-  std::string service;  // of this cluster, folded
-  std::string port;     // its name
+  model::CallerName person;  // folded
+  std::string token;         // its accessor
+  std::string service;       // of this cluster, folded
+  std::string port;          // its name
   model::Protocol protocol = model::Protocol::Tcp;
 };
 

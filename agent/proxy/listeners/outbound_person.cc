@@ -52,7 +52,7 @@ OutboundConnection::OutboundConnection(ConnectionTable& table, std::unique_ptr<n
   client_ = std::move(client);
   port_ = request.port;
   declared_protocol_ = request.protocol;
-  source_ = CallerName::parse(request.person);
+  source_ = request.person;
   destination_ = ServiceName::local(request.service);
   person_ = std::make_unique<Person>(Person{request.token});
 }

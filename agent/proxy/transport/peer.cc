@@ -29,6 +29,14 @@ Result<CallerName> source_of(std::span<const std::string> uris, const ProxySnaps
   return CallerName::of_node(node_name(snapshot, id.name));
 }
 
+Result<CallerName> person_or_source_of(std::span<const std::string> uris, const ProxySnapshot& snapshot) {
+  const std::string person = model::person_in(uris, {snapshot.trust_domain, snapshot.datacenter});
+  if (person.empty()) return source_of(uris, snapshot);
+  const std::string* name = snapshot.people->name_of(person);
+  if (name == nullptr) return error(Code::Unauthenticated, "the certificate is of a person who is not signed in");
+  return CallerName::parse(*name);
+}
+
 Result<std::string> service_of(std::string_view server_name, const model::ClusterName& cluster) {
   MESH_TRY(sni, model::parse_sni(server_name));
   if (sni.trust_domain != cluster.trust_domain || !model::same_name(sni.datacenter, cluster.datacenter))

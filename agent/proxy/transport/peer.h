@@ -27,6 +27,8 @@ namespace mesh::proxy {
 // Who calls, as model/policy/authorize.h names sources: "web", "node/host-a". A node that the catalog does not know (yet)
 // is named by its node id, so only rules for every source or the default can match. Errors: as check_caller.
 [[nodiscard]] Result<CallerName> source_of(std::span<const std::string> uris, const ProxySnapshot& snapshot);
+// The same at the mesh port, which also accepts a person who is signed in.
+[[nodiscard]] Result<CallerName> person_or_source_of(std::span<const std::string> uris, const ProxySnapshot& snapshot);
 
 // The service that a server name asks for. Errors: Invalid (not of that form), NotFound (another domain or datacenter).
 [[nodiscard]] Result<std::string> service_of(std::string_view server_name, const model::ClusterName& cluster);

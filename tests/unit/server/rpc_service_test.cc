@@ -145,16 +145,16 @@ TEST_CASE("built-in methods deny hosts that are not members") {
   for (const Kind kind : {Kind::Joining, Kind::Agent, Kind::Server}) {
     f.rig.act_as({kind, std::string(kOther)});
     for (const std::string_view path :
-         {kApplyPath,         kBarrierPath,       kKvReadPath,        kHistoryPath,
-          kSessionRenewPath,  kStatusPath,        kLeaderStatusPath,  kTransferPath,
-          kForwardPath,       kSignPath,          kTokenCheckPath,    kJoinTokenCreatePath,
-          kJoinTokenListPath, kGossipKeysPath,    kKeyringPath,       kCaPath,
-          kCertificatesPath,  kLoginPath,         kCanaryReportPath,  kRateReportPath,
-          kOidcLoginPath,     kFlowReportPath,    kFlowsPath,         kRolloutReportPath,
-          kRolloutPath,       kSummaryPath,       kTrafficReportPath, kTrafficHistoryPath,
-          kRelayPath,         kProblemsPath,      kHostReportPath,    kRelayDeliverPath,
-          kGatewayKeyPath,    kCanaryControlPath, kTrafficPullPath,   kJwtSignPath,
-          kJwtKeysPath,       kAcmeRenewPath,     kProbePermitPath,   kFlowPullPath,
+         {kApplyPath,          kBarrierPath,       kKvReadPath,        kHistoryPath,
+          kSessionRenewPath,   kStatusPath,        kLeaderStatusPath,  kTransferPath,
+          kForwardPath,        kSignPath,          kTokenCheckPath,    kJoinTokenCreatePath,
+          kJoinTokenListPath,  kGossipKeysPath,    kKeyringPath,       kCaPath,
+          kCertificatesPath,   kLoginPath,         kCanaryReportPath,  kRateReportPath,
+          kOidcLoginPath,      kFlowReportPath,    kFlowsPath,         kRolloutReportPath,
+          kRolloutPath,        kSummaryPath,       kTrafficReportPath, kTrafficHistoryPath,
+          kRelayPath,          kProblemsPath,      kHostReportPath,    kRelayDeliverPath,
+          kGatewayKeyPath,     kCanaryControlPath, kTrafficPullPath,   kJwtSignPath,
+          kJwtKeysPath,        kAcmeRenewPath,     kProbePermitPath,   kFlowPullPath,
           kRolloutRequestPath, kPersonSignPath}) {
       CAPTURE(std::string(path));
       const Bytes body = path == kApplyPath ? ClusterRig::put_request("k", "v") : Bytes();
