@@ -45,7 +45,8 @@ EXCEPT = ["gossip/driver*",
 CLOCKLESS = ["storage/*", "tests/sim/*"]
 # Where names reach the proxy as text: API requests, hand-over from another process, and metric labels.
 NAME_INPUTS = ["agent/proxy/explain*", "agent/proxy/probe/path_probe.cc", "agent/proxy/listeners/connection.cc",
-               "agent/proxy/probe/refusal_tracker.cc", "agent/proxy/telemetry/metrics.cc", "agent/proxy/udp/context.cc"]
+               "agent/proxy/probe/refusal_tracker.cc", "agent/proxy/telemetry/metrics.cc", "agent/proxy/udp/context.cc",
+               "agent/proxy/transport/peer.cc"]
 
 CORE_INCLUDES = re.compile(
     r"base/(clock|mailbox|os/\w+|telemetry/(log|metrics))\.h|thread|mutex|condition_variable|random|future|iostream|fstream|"
