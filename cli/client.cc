@@ -182,7 +182,7 @@ Error Client::unreachable(const Error& cause) const {
     return with_exit_code(Code::Unavailable, cause)
         .reworded("cannot establish TLS with the agent at {}: {}; check --ca-file, --tls-server-name and --client-cert", agent(), cause.message);
   const std::string_view remedy = cause.code == Code::Corrupt && tls_.trust == nullptr ? "if the port uses TLS, start the address with https://"
-                                  : is_remote() ? "check the host name and the port, which is ports.https of the agent"
+                                  : is_remote() ? "check the host name and the port, which is ports.https of an agent, or ports.forward of a forwarding host"
                                                 : "is meshd running? Run 'meshctl doctor' for details, or select another agent with --address";
   return cause.reworded("no response from the agent at {}: {}; {}", agent(), cause.message, remedy);
 }

@@ -120,7 +120,12 @@ NameWarnings unknown_name_warnings(Client& client, const CallPair& pair) {
 
 NameWarnings rule_name_warnings(Client& client, const CallPair& pair) {
   NameWarnings warnings;
-  warnings.source = rule_endpoint_warning(client, pair.source);
+  if (pair.source.find('@') != std::string_view::npos && pair.source.find('/') == std::string_view::npos)
+    warnings.source = fmt::format(
+        "this rule has no effect on people, because '{0}' names a service; did you mean person/{0}?",
+        pair.source);
+  else
+    warnings.source = rule_endpoint_warning(client, pair.source);
   if (pair.destination != pair.source) warnings.destination = rule_endpoint_warning(client, pair.destination);
   return warnings;
 }
@@ -239,10 +244,15 @@ std::string describe_failures(const JsonValue& history) {
 
 std::vector<FailingInstance> failing_instances(Client& client, const CallPair& pair) {
   const auto history = last_minute_by(client, pair, "instance");
-  return history.ok() ? find_failing_instances(*history) : std::vector<FailingInstance>();
+  if (!history.ok() || find_failing_instances(*history).empty()) return {};
+  double revoked = 0;
+  if (const auto reasons = last_minute_by(client, pair, "reason"); reasons.ok())
+    for (const JsonValue& group : reasons->at("Groups").items())
+      if (group.string_at("Name") == "NO_LONGER_ALLOWED") revoked = rate_at(group, "Calls");
+  return find_failing_instances(*history, revoked);
 }
 
-std::vector<FailingInstance> find_failing_instances(const JsonValue& history) {
+std::vector<FailingInstance> find_failing_instances(const JsonValue& history, double revoked) {
   std::vector<FailingInstance> found;
   const double all_calls = rate_at(history.at("Total"), "Calls");
   for (const JsonValue& group : history.at("Groups").items()) {
@@ -251,7 +261,8 @@ std::vector<FailingInstance> find_failing_instances(const JsonValue& history) {
     const double calls = rate_at(group, "Calls");
     const double retried = rate_at(group, "Retried");
     if (slash == std::string::npos || all_calls <= 0 || calls + retried <= 0) continue;
-    const double failed = (calls * rate_at(group, "Errors") + retried) / (calls + retried);
+    const double errors = std::max(0.0, calls * rate_at(group, "Errors") - revoked);
+    const double failed = (errors + retried) / (calls + retried);
     if (failed < kFailingInstanceShare) continue;
     found.push_back({fmt::format("{} on {}", name.substr(slash + 1), name.substr(0, slash)),
                      fmt::format("{:.0f}% of the attempts on it failed in the last minute, and it handled "

@@ -75,7 +75,9 @@ struct FailingInstance {
 };
 // The instances on which at least a tenth of the pair's attempts failed in the last minute.
 [[nodiscard]] std::vector<FailingInstance> failing_instances(Client& client, const CallPair& pair);
-// The same, from a response of /v1/mesh/traffic/history?by=instance.
-[[nodiscard]] std::vector<FailingInstance> find_failing_instances(const JsonValue& history);
+// The same, from a response of /v1/mesh/traffic/history?by=instance. `revoked` calls per second were closed
+// by a policy change, and count against no instance.
+[[nodiscard]] std::vector<FailingInstance> find_failing_instances(const JsonValue& history,
+                                                                  double revoked = 0);
 
 }  // namespace mesh::cli

@@ -153,7 +153,7 @@ void CallerWatch::contribute(ProxyFeedInput& input, proxy::SourcedParts& parts) 
 
 Result<model::RunOrigin> CallerWatch::origin_of(const std::string& service) const {
   if (std::ranges::count(services_, service, &ServiceProcess::service) == 0)
-    return error(Code::NotFound, "the service {} is not registered on this host, or has its own network namespace", service)
+    return error(Code::NotFound, "the service {} is not registered on this host", service)
         .because(ErrorCause::MissingEntry);
   const auto origin = origins_.find(service);
   if (origin == origins_.end()) return error(Code::Unavailable, "the agent has not identified the processes of {} yet; retry", service);

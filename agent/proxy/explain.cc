@@ -222,6 +222,8 @@ class Explanation {
     if (model::is_group_source(source_)) add(FindingLevel::Ok, "caller", source_, "stands for a member whom no other rule names");
     else if (source_ == model::kAnyPerson) add(FindingLevel::Ok, "caller", source_, "stands for a person whom no other rule names");
     else if (snapshot_.people->has_person(source_)) add(FindingLevel::Ok, "caller", source_, "is signed in");
+    else if (*snapshot_.people == model::SignedIn())  // logins are tracked only while a host is enabled
+      add(FindingLevel::Warning, "caller", source_, "cannot connect, because no forwarding host is enabled", "meshctl people enable HOST");
     else add(FindingLevel::Warning, "caller", source_, "is not signed in, and cannot connect until then", "have them run 'meshctl login', or check the name with 'meshctl people list'");
   }
 

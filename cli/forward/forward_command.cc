@@ -32,6 +32,9 @@ Result<std::string> forward_path(std::string_view name) {
   const std::size_t colon = name.find(':');
   if (name.empty() || colon == 0 || name.ends_with(':'))
     return error(Code::Invalid, "'{}' is not SERVICE or SERVICE:PORT", printable(name));
+  if (const std::string_view service = name.substr(0, colon); service.ends_with(".mesh"))
+    return error(Code::Invalid, "'{}' is a DNS name; use the service's name, '{}'", printable(service),
+                 printable(service.substr(0, service.rfind('.'))));
   const std::string path = std::string(model::kForwardRoutePath) + url_escape(name.substr(0, colon));
   if (colon == name.npos) return path;
   return fmt::format("{}?{}={}", path, model::kForwardPortParameter, url_escape(name.substr(colon + 1)));
@@ -136,12 +139,19 @@ class ForwardSignals {
 Status run_forward(Invocation& run) {
   const auto listen_port = parse_integer<std::uint16_t>(run.flag("listen", "0"));
   if (!listen_port) return error(Code::Invalid, "--listen: '{}' is not a port number", run.flag("listen"));
+  if (run.argument_count() == 2 && parse_integer<std::uint16_t>(run.argument(1)))
+    return error(Code::Invalid,
+                 "'{0}' is not a command; use --listen {0} for the local port, or {1}:{0} for the service's",
+                 run.argument(1), printable(run.argument(0)));
   MESH_TRY(target, forward_target(run));
   MESH_TRY(client, run.client());
   net::Loop& loop = client->loop();
   ForwardedPort port(*client, std::move(target));
   MESH_TRY(access, port.check());
-  MESH_TRY(address, port.listen(*listen_port));
+  auto bound = port.listen(*listen_port);
+  if (!bound.ok() && bound.error().code == Code::Denied && *listen_port != 0 && *listen_port < 1024)
+    return error(Code::Invalid, "--listen: {}; choose a port above 1023", bound.error().message);
+  MESH_TRY(address, std::move(bound));
   ForwardSignals signals(loop);
   announce_forward(run, access, address);
   if (run.argument_count() == 1) {

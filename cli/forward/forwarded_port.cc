@@ -29,6 +29,7 @@ ForwardedPort::ForwardedPort(Client& client, ForwardTarget target)
 
 Status ForwardedPort::load_token() {
   MESH_TRY(token, target_.read_token());
+  token_ = token;
   client_.set_token(std::move(token));
   return {};
 }
@@ -74,12 +75,15 @@ void ForwardedPort::accept(std::unique_ptr<net::Stream> stream) {
   Connection& connection = connections_.emplace_back();
   connection.relay.emplace(
       std::move(stream), [this, &connection] { dial(connection); },
-      [this](ForwardRelay::End end, const std::string& reason) { on_end(end, reason); });
+      [this, &connection](ForwardRelay::End end, const std::string& reason) {
+        on_end(connection, end, reason);
+      });
   dial(connection);
 }
 
 void ForwardedPort::dial(Connection& connection) {
   ForwardRelay& relay = *connection.relay;
+  connection.token = token_;
   connection.upgrade = client_.begin_upgrade(
       target_.path, model::kForwardUpgrade,
       [this, &relay](net::HttpConnection host) {
@@ -93,12 +97,13 @@ void ForwardedPort::dial(Connection& connection) {
       });
 }
 
-void ForwardedPort::on_end(ForwardRelay::End end, const std::string& reason) {
+void ForwardedPort::on_end(const Connection& connection, ForwardRelay::End end, const std::string& reason) {
   sweep_.start_after({});
   if (end == ForwardRelay::End::Rejected)
     report(fmt::format("cannot connect to {}: {}", target_.name, reason));
   if (end != ForwardRelay::End::Cut || cut_reason_) return;
   cut_reason_ = reason;
+  cut_token_ = connection.token;
   explain_.start_after(kExplainCutAfter);
 }
 
@@ -117,9 +122,10 @@ void ForwardedPort::explain_cut() {
     cut_reason_.reset();
   };
   if (const Status loaded = load_token(); !loaded.ok()) return conclude(loaded.error().message);
+  if (token_ != cut_token_) *cut_reason_ += "; a new login or token file has replaced its token";
   explanation_ = client_.begin(net::HttpMethod::Get, target_.path, kExplainCutTimeout,
                                [this, conclude](const Result<net::HttpResponse>& response) {
-                                 conclude(response.ok() ? *cut_reason_ + "; you still have access"
+                                 conclude(response.ok() ? *cut_reason_ + "; a new connection is allowed"
                                                         : with_remedy(response.error()).message);
                                });
 }

@@ -40,19 +40,21 @@ class ForwardedPort {
   struct Connection {
     std::optional<ForwardRelay> relay;
     std::unique_ptr<net::Http1Call> upgrade;
+    std::string token;  // with which it was opened
   };
 
   [[nodiscard]] Status load_token();
   [[nodiscard]] Error with_remedy(const Error& failure) const;
   void accept(std::unique_ptr<net::Stream> stream);
   void dial(Connection& connection);
-  void on_end(ForwardRelay::End end, const std::string& reason);
+  void on_end(const Connection& connection, ForwardRelay::End end, const std::string& reason);
   void sweep();
   void explain_cut();
   void report(const std::string& text);
 
   Client& client_;
   ForwardTarget target_;
+  std::string token_;  // the latest that was read
   std::optional<OwnUser> own_user_;
   std::unique_ptr<net::StreamListener> listener_;
   std::list<Connection> connections_;
@@ -60,6 +62,7 @@ class ForwardedPort {
   bool draining_ = false;
   bool lost_data_ = false;                 // that a client had sent, without the client noticing
   std::optional<std::string> cut_reason_;  // set until the cut has been explained
+  std::string cut_token_;
   net::Timer explain_;
   std::unique_ptr<net::Http1Call> explanation_;
   std::set<std::string> reported_;  // since reported_since_

@@ -27,16 +27,20 @@ using model::OidcLoginResponse;
 
 constexpr Duration kLoginSlowDown = seconds(5);  // RFC 8628 section 3.5
 
-Result<std::string> choose_login_method(Invocation& run) {
+Result<std::string> choose_login_method(Invocation& run, const Client& client) {
   const auto methods = run.get_json("/v1/mesh/oidc/methods");
   if (!methods.ok() && methods.error().code == Code::NotFound)
     return error(Code::Unsupported, "the agent does not support single sign-on; upgrade and restart it");
+  if (!methods.ok() && given_address(run).empty() && !client.answered())
+    return methods.error().reworded("{}; on a workstation, use --address https://HOST:PORT",
+                                    methods.error().message);
   if (!methods.ok()) return methods.error();
   std::vector<std::string> names;
   for (const JsonValue& method : methods->items()) names.push_back(printable(cell(method, "Name")));
   if (names.empty())
     return error(Code::NotFound,
-                 "there is no auth method of type oidc; create one with PUT /v1/acl/auth-method");
+                 "there is no auth method of type oidc; create one with PUT /v1/acl/auth-method, or ask an "
+                 "operator for a token");
   if (!run.has("method") && names.size() == 1) return names.front();
   for (const std::string& name : names)
     if (model::same_name(name, run.flag("method"))) return name;
@@ -151,7 +155,7 @@ Status run_login(Invocation& run) {
   MESH_TRY(timeout, run.timeout(model::kOidcLoginTime));
   MESH_TRY(client, run.client(model::kOidcStepTime + seconds(5)));
   if (!run.has("token-sink-file")) MESH_TRY_STATUS(saved_login_path(client->agent()));
-  MESH_TRY(method, choose_login_method(run));
+  MESH_TRY(method, choose_login_method(run, *client));
   const OidcLoginRequest request{.method = method, .client_nonce = net::random_uuid()};
   const bool device = run.has("device") || (!wants_browser && !environment_value("SSH_CONNECTION").empty());
   MESH_TRY(token, (device ? log_in_by_device : log_in_by_browser)(run, *client, request, timeout));

@@ -26,6 +26,22 @@ Result<model::PeopleList> read_named_people(Client& client, const PrincipalNames
   return read_people(client, names.size() == 1 ? *names.begin() : "");
 }
 
+void warn_of_empty_groups(Client& client, const PrincipalNames& names) {
+  if (std::ranges::none_of(names, model::is_group_source)) return;
+  const auto all = read_people(client);
+  if (!all.ok()) return;
+  for (const model::ListedPrincipal& group : all->principals) {
+    if (!model::is_group_source(group.name) || !names.contains(group.name)) continue;
+    const auto is_member = [&group](const model::ListedPrincipal& person) {
+      return person.issuer == group.issuer && std::ranges::count(person.groups, group.subject) != 0;
+    };
+    if (std::ranges::none_of(all->principals, is_member))
+      print_warnings({fmt::format(
+          "no known person was in {} at their latest login; check the name if a member has signed in",
+          group.name)});
+  }
+}
+
 }  // namespace
 
 Status check_people_known(Client& client, std::span<const model::Intention> rules) {
@@ -50,6 +66,7 @@ void show_people_in_rules(Invocation& run, std::span<const model::Intention> rul
   if (!known.ok()) return print_warnings({"cannot show whom the rule names: " + known.error().message});
   for (const model::ListedPrincipal& principal : known->principals)
     if (names.contains(principal.name) && !run.json()) run.print(binding_text(principal) + "\n");
+  warn_of_empty_groups(**client, names);
   const auto admits_people = [](const model::Intention& rule) {
     return model::is_principal_source(rule.source) && !denies_everything(rule);
   };

@@ -737,8 +737,8 @@ Result<Config> parse_config(const ConfigSources& sources, const ConfigTexts& tex
     return error(Code::Invalid, "traces.ca and traces.certificate need an https:// URL in traces.to");
   const ConfigHttps& https = config.https;
   if (config.ports.need_https_files() && (https.certificate.empty() || https.key.empty() || (https.verify_clients && https.ca.empty())))
-    return error(Code::Invalid, "ports.{} needs the files https.certificate and https.key; https.verify_clients needs https.ca",
-                 config.ports.https != kPortOff ? "https" : "forward");
+    return error(Code::Invalid, "ports.{} needs the files https.certificate and https.key{}", config.ports.https != kPortOff ? "https" : "forward",
+                 https.verify_clients || config.ports.https != kPortOff ? "; https.verify_clients needs https.ca" : "");
   if (config.ports.metrics != kPortOff && config.http_config.allow_metrics_from.empty())
     return error(Code::Invalid, "ports.metrics requires http_config.allow_metrics_from; list the scrapers' networks, as in [10.0.0.9/32]");
   return config;

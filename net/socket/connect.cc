@@ -139,7 +139,7 @@ void StreamConnect::Operation::connected(int status) {
   }
   if (status == UV_EADDRNOTAVAIL && options.shown && !is_namespace_alias(to.address().ip) && !has_client_route())
     return finish(options.shown->is_person
-                      ? error(Code::Unavailable, "the application would take a person for a process of its own host, because meshd-steer has not added the route for 247.0.0.1; run 'meshctl doctor' on that host")
+                      ? error(Code::Precondition, "meshd-steer has not added the route for 247.0.0.1")
                       : error(Code::Unavailable, "cannot connect to {} with preserve_client_ip: meshd-steer has not added its route; run 'meshctl doctor' on that host", to.to_string()));
   if (status != 0)
     return finish(socket_error("connect", -status).context("while connecting to {}", to.to_string()));

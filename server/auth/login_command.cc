@@ -45,6 +45,12 @@ Result<model::Command> login_command(const ServiceParts& parts, const model::Acl
   if (catalog.acl_object(model::AclKind::AuthMethod, method->id) != method)
     return error(Code::Unavailable, "the auth method changed during the login; retry");
   MESH_TRY(token, model::bound_token(catalog, *method, claims, std::move(put.object)));
+  for (const model::AclTemplatedPolicy& policy : token.templated)
+    if (std::ranges::count(model::acl_templates(), policy.name, &model::AclTemplate::name) == 0)
+      return error(Code::Invalid,
+                   "no templated policy \"{}\", but a binding rule of the auth method {} names it; an "
+                   "operator must correct the rule: /v1/acl/templated-policies lists the valid names",
+                   policy.name, method->name);
   MESH_TRY(rules, model::rules_of(token, catalog.cluster()->datacenter));
   token.rules = std::move(rules);
   if (cluster_supports(parts.state(), model::kPeopleLevel))

@@ -33,8 +33,9 @@ Candidates* EndpointSelector::candidates(const Asked& asked, const std::string& 
   // A caller with its own passive health check must not eject instances for other callers.
   const bool separate = asked.upstream != nullptr && asked.upstream->passive_health_check;
   auto& pools = services_[asked.service].pools;
-  if (asked.caller != nullptr && asked.caller->is_person() &&
-      !std::ranges::all_of(*list, &MeshEndpoint::admits_people)) {
+  // Nor must people, whose connections can fail where those of services do not.
+  const bool for_person = asked.caller != nullptr && asked.caller->is_person();
+  if (for_person && !std::ranges::all_of(*list, &MeshEndpoint::admits_people)) {
     auto open = std::make_shared<std::vector<MeshEndpoint>>();
     std::ranges::copy_if(*list, std::back_inserter(*open), &MeshEndpoint::admits_people);
     auto& own = pools[Party{std::string(model::kAnyPerson), pool}.name()];
@@ -43,7 +44,9 @@ Candidates* EndpointSelector::candidates(const Asked& asked, const std::string& 
     found.set_policy(endpoints->balancer);
     return &found;
   }
-  auto& ports = separate ? pools[Party{asked.caller->text(), pool}.name()] : pools[pool];
+  auto& ports = for_person ? pools[Party{std::string(model::kAnyPerson), pool}.name()]
+                : separate ? pools[Party{asked.caller->text(), pool}.name()]
+                           : pools[pool];
   Candidates& found = ports.try_emplace(port, options_).first->second;
   if (!found.has_list(*list)) {
     // Each call retains its endpoint, so the list gets a reference count that only this worker writes.

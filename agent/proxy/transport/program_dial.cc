@@ -68,6 +68,9 @@ void ProgramDial::try_next() {
   if (client_.origin == ClientIp::Origin::Person) options.shown = shown_for_person(*worker_.snapshot(), to.address().ip);
   else if (setting_) options.shown = shown_addresses(*setting_, to.address().ip, client_);
   auto on_connected = [this, at = to.address()](Result<std::unique_ptr<net::Stream>> result) {
+    if (!result.ok() && result.error().code == Code::Precondition && client_.origin == ClientIp::Origin::Person)
+      result = error(Code::Unavailable, "the host {0} is not set up for people: {1}; an operator can run 'meshctl doctor' on {0}",
+                     worker_.snapshot()->node_name, result.error().message);
     if (const Status allowed = result.ok() ? check_owner(at) : Status(); !allowed.ok()) result = allowed.error();
     connected(std::move(result));
   };

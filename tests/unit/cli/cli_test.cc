@@ -38,6 +38,9 @@ TEST_CASE("an instance is failing if a tenth of its attempts fail, even if retri
   EXPECT_EQ(failing[0].name, "api-1 on b");
   EXPECT_EQ(failing[0].evidence, "100% of the attempts on it failed in the last minute, and it handled 5% of the calls");
   EXPECT(failing[1].evidence.starts_with("50% "));
+  const auto despite_revocations = find_failing_instances(history.value(), 0.5);
+  REQUIRE_EQ(despite_revocations.size(), 1U);
+  EXPECT_EQ(despite_revocations[0].name, "api-2 on c");
 }
 
 TEST_CASE("a command line is parsed by the table") {

@@ -238,6 +238,7 @@ TEST_CASE("the forwarding port is off by default, and requires a certificate but
   Folder folder;
   folder.write("meshd.yaml", "ports: {forward: 8443}");
   EXPECT(has(load_config(folder.sources()).error().message, "ports.forward needs the files https.certificate"));
+  EXPECT_FALSE(has(load_config(folder.sources()).error().message, "verify_clients"));
   folder.write("conf.d/https.yaml", "https: {certificate: /etc/a.crt, key: /etc/a.key}");
   EXPECT_EQ(load_config(folder.sources())->ports.forward, 8443);
   EXPECT_EQ(load_config(folder.sources())->ports.https, kPortOff);

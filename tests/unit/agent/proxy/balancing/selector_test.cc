@@ -83,6 +83,19 @@ TEST_CASE("a person skips the instances of older hosts, and is told why if none 
   EXPECT(Attempts().next(host.selector, asked, host.now));
 }
 
+TEST_CASE("people's failures are counted separately from those of services") {
+  SelectorHost host;
+  host.add("db", "sql", 2);
+  const CallerName person = CallerName::parse("person/alice"), service = CallerName::parse("web");
+  Asked asked{host.service, host.port};
+  Attempts of_person, of_service;
+  asked.caller = &person;
+  REQUIRE(of_person.next(host.selector, asked, host.now));
+  asked.caller = &service;
+  REQUIRE(of_service.next(host.selector, asked, host.now));
+  EXPECT(&of_person.candidates() != &of_service.candidates());
+}
+
 TEST_CASE("a call to one instance does not rely on its checks") {
   SelectorHost host;
   host.add("db", "sql", 1);
