@@ -1,5 +1,5 @@
-// A login over HTTPS records its address and TLS flags, so that `forward` and `logout` need none. Main
-// thread.
+// A login over HTTPS records its address and TLS flags, so that `forward`, `logout` and the next `login`
+// need none. Main thread.
 #pragma once
 
 #include <string>

@@ -198,7 +198,7 @@ class Workstation(PeopleSite):
                 expect(echoes(connection), db.program.log_tail())
                 self.operator("people", "logout", ALICE)
                 db.program.await_log(f"run 'meshctl login --address {self.address.url} --ca-file /")
-            self.log_in()
+            self.alice.log_in(self.provider, "alice")  # with the saved address and CA
             with db.connect() as connection:
                 expect(echoes(connection), f"the new login is not used: {db.program.log_tail()}")
                 expect(self.alice.ctl("logout")[1] == "signed out\n", "logout did not find the login")
