@@ -89,17 +89,19 @@ class Disruptions(PeopleSite):
 
     def either_host_enforces_alone(self):
         for host in (self.door, self.back):
-            session = self.person(f"without-{host.name}")
-            connections = self.connections_of(session)
+            deleted, denied = self.person(f"deleted-{host.name}"), self.person(f"denied-{host.name}")
+            connections = [self.connections_of(session) for session in (deleted, denied)]
             host.host.run(["nft", OFFLINE])
             try:
-                self.delete_token(session)
-                await_closed(connections)
+                self.delete_token(deleted)
+                await_closed(connections[0])
+                self.server.ctl("intentions", "deny", f"person/denied-{host.name}", "*")
+                await_closed(connections[1])
                 working(self.held)
             finally:
                 host.host.run(["nft", "delete table inet offline"])
             self.server.ctl("rollout", "--wait", "--timeout", "60s", timeout=70)
-        return "a deleted token closes connections while the other host cannot reach the servers"
+        return "a deleted token and a denial close connections while the other host is cut off"
 
     def ca_rotation(self):
         self.server.ctl("ca", "rotate")
