@@ -69,8 +69,8 @@ RecordNotes describe_record(const FlowsResponse& record, const Destinations& des
     return flow.source == kAnyPerson && includes(destinations, flow.destination);
   };
   if (std::ranges::any_of(record.flows, is_unnamed))
-    notes.scope.emplace_back(
-        "ACLs hide people's names, so their calls appear as person/* and cannot be tested.");
+    notes.gaps.emplace_back(
+        "ACLs hide people's names, so their calls appear as person/* and cannot be tested");
   for (const RecordGap& gap : coverage.gaps) notes.gaps.push_back("the record is incomplete: " + gap.text);
   return notes;
 }
