@@ -657,6 +657,19 @@ def servers_down(shop, page):
     page.check_console(500)
 
 
+def a_denied_person_gets_a_grant(shop, page):
+    person = "person/dave@example.com"
+    shop.server.ctl("acl", "token", "create", "--person", person)
+    page.open(f"explain?source={person}&destination=orders", "This call is denied", "is signed in")
+    page.click("Allow…")
+    page.fill("Reason", "repair")
+    expect(not page.count("dialog .notice.warn"), "the person is taken for an unknown service")
+    save(page, "Grant access")
+    page.see(f"for {person}")
+    page.open("intentions?tab=grants", person)
+    expect(page.count("td .icon-person") == 1 and not page.count("a[href*=dave]"), "the person has a link")
+
+
 def empty_graph_names_only_causes_that_apply(shop, page):
     page.wait("reports from all hosts", lambda: not shop.api.json("/v1/mesh/problems")["UnreportedNodes"])
     page.open("graph?service=idle", "No traffic in this period")
@@ -751,7 +764,8 @@ def sign_in_with_a_link(shop, page):
 
 GROUPS = {
     "journeys": [static_files, find_the_failing_instance, undo_the_route_change, key_conflict,
-                 live_updates_show_markup_as_text, drafts_and_typing_mistakes, allow_the_denied_call],
+                 live_updates_show_markup_as_text, drafts_and_typing_mistakes, allow_the_denied_call,
+                 a_denied_person_gets_a_grant],
     "views": [every_view_and_its_command, every_view_behind_nginx, graph_stays_still, graph_traces_and_groups,
               allow_from_an_edge_and_undo, long_lists_scroll_and_sort, routes_and_canary, ten_windows,
               many_taps, peers, unused_files_take_no_heap, empty_graph_names_only_causes_that_apply,

@@ -121,7 +121,7 @@ unit_model = executable('unit_model',
   'model/plan/config_entries_test.cc',
   'model/plan/entry_yaml_test.cc',
   'model/plan/intention_file_test.cc',
-  'model/plan/record_previews_test.cc',
+  'model/plan/record_previews_test.cc', 'model/plan/previewed_people_test.cc',
   'model/telemetry/path_template_test.cc',
   'model/telemetry/flow_verdict_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [model, cli, unit_test_dep])

@@ -193,4 +193,15 @@ TEST_CASE("the first five bytes of a response identify its protocol") {
   EXPECT(detect_protocol("-ERR unknown") == DetectedProtocol::Other);
 }
 
+TEST_CASE("doctor names no person, and does not probe as one") {
+  proxy::RecentFailures failures;
+  for (const char* source : {"person/alice", "person/bob"})
+    failures.record({false, source, "db", ReasonCode::HostTimeout}, kStart);
+  const auto snapshot = std::make_shared<proxy::ProxySnapshot>();
+  const Findings findings = TrafficCheck(snapshot, failures.list(kStart), kStart).findings({}, "eth0");
+  REQUIRE_EQ(findings.size(), 1U);
+  EXPECT_EQ(findings[0].where, "person/* -> db");
+  EXPECT_EQ(findings[0].fix, "run 'meshctl doctor' on a host of db");
+}
+
 }  // namespace mesh::agent::doctor::traffic_test

@@ -272,4 +272,15 @@ TEST_CASE("a request to a service without HTTP is explained as the connection th
   EXPECT_EQ(findings.back().where + ": " + findings.back().what, "web -> db: allowed by the default");
 }
 
+TEST_CASE("a person is not admitted by the default, and is offered a temporary grant") {
+  const ProxySnapshot snapshot = site(true);
+  const auto steps = explain(snapshot, {"person/alice", "db"}).findings;
+  EXPECT(text(snapshot, "person/alice", "db").starts_with("warning caller person/alice: is not signed in"));
+  EXPECT(steps.back().level == model::FindingLevel::Error);
+  EXPECT(steps.back().what.starts_with("denied, because no rule for people matches"));
+  EXPECT_EQ(steps.back().fix, "meshctl intentions allow person/alice db --for 1h --why REASON");
+  EXPECT_EQ(explain(snapshot, {"group/on call", "db"}).findings.back().fix, "meshctl intentions allow group/on\\ call db --for 1h --why REASON");
+  EXPECT_EQ(text(snapshot, "person/alice", "db").find("certificate"), std::string::npos);
+}
+
 }  // namespace mesh::proxy::explain_test

@@ -211,4 +211,15 @@ TEST_CASE("a full report fits the servers' limits and keeps the slices of a fail
   EXPECT(decode<model::TrafficReport>(encode(report), limits).ok());
 }
 
+TEST_CASE("people share their metrics, and the sampler leaves them to the call tally") {
+  MetricRegistry registry;
+  const proxy::ProxyMetrics metrics(registry);
+  for (const char* source : {"person/alice", "person/bob"})
+    metrics.sent_bytes.with({"outbound", source, "db"}).add(2);
+  const std::string text = registry.prometheus_text();
+  EXPECT(text.find(R"(source="person/*",destination="db"} 4)") != std::string::npos);
+  EXPECT_EQ(text.find("alice"), std::string::npos);
+  EXPECT(TrafficSampler().sample(registry).pairs.empty());
+}
+
 }  // namespace mesh::agent::traffic_reports_test

@@ -93,4 +93,15 @@ TEST_CASE("who was silent is left out, and so is what is no metric") {
     EXPECT(traffic_between({}, text, seconds(1)).pairs.empty());
 }
 
+TEST_CASE("a pair whose calls all hang comes first, with its longest wait") {
+  Traffic traffic = traffic_between(reading(0), reading(10), seconds(2));
+  const auto waits = [](const char* source, const char* destination, Duration time) {
+    return LiveConnection{.source = source, .destination = destination, .waiting = time};
+  };
+  add_waiting_calls(traffic, {4, {waits("web", "db", seconds(7)), waits("web", "db", seconds(3)), waits("web", "api", seconds(2)), waits("web", "cache", milliseconds(5))}});
+  std::string text;
+  for (const PairTraffic& row : traffic.pairs) text += fmt::format("{} {} {:.0f};", row.direction, row.destination, row.waiting);
+  EXPECT_EQ(text, "outbound db 7;outbound api 2;");
+}
+
 }  // namespace mesh::model::traffic_test

@@ -154,4 +154,19 @@ TEST_CASE("an unreachable sibling is not retried, and its errors are printable")
   EXPECT_EQ(shown.message, "No path to datacenter \"west\": a?b");
 }
 
+TEST_CASE("a sibling gets the rules for people only with a token that may rewrite them") {
+  model::Catalog catalog;
+  for (const std::string source : {"web", "person/alice", "group/dba"}) {
+    const model::Intention rule{.id = source, .source = source, .destination = "db"};
+    REQUIRE(catalog.change({model::kTableIntentions, rule.id, encode(rule)}, 1).ok());
+  }
+  const auto rows = [&catalog](model::AclAccess access) {
+    auto rights =
+        model::Rights::of_rules({{.resource = AclResource::Intention, .access = access, .name = "db"}});
+    return policy_rows(catalog, rights, {.subject = model::PolicySubject::Intentions}).rows.size();
+  };
+  EXPECT_EQ(rows(model::AclAccess::Read), 1U);
+  EXPECT_EQ(rows(model::AclAccess::Write), 3U);
+}
+
 }  // namespace mesh::server::forwarding_test

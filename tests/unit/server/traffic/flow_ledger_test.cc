@@ -259,4 +259,28 @@ TEST_CASE("hosts get the addresses of observed and counted services when their h
   EXPECT_EQ(watched(), "cache=10.0.0.2:11211 ");
 }
 
+TEST_CASE("a forwarding host reports only people's denials, and the destination their other calls") {
+  Mesh mesh;
+  const auto flow = [](const char* source, std::uint64_t refused, const char* destination = "db") {
+    return model::Flow{.source = source,
+                       .destination = destination,
+                       .first_seen = kStart,
+                       .last_seen = kStart,
+                       .count = 1,
+                       .refused = refused};
+  };
+  const model::FlowReport door{.flows = {flow("person/denied", 1), flow("person/forged", 0), flow("web", 1),
+                                         flow("person/denied", 1, "unknown")}};
+  mesh.report(2, door);
+  EXPECT(mesh.read("").flows.empty());
+  mesh.put(model::kTableForwarders, Mesh::id(2),
+           encode(model::Forwarder{.node_id = model::NodeId(Mesh::id(2))}));
+  mesh.report(2, door);
+  mesh.report(1, {.flows = {flow("person/allowed", 0)}});
+  std::string sources;
+  for (const model::Flow& one : mesh.read("").flows) sources += one.source + ';';
+  EXPECT_EQ(sources, "person/allowed;person/denied;");
+  EXPECT_EQ(mesh.gaps().find("person"), std::string::npos);
+}
+
 }  // namespace mesh::server::flow_ledger_test

@@ -2,6 +2,7 @@
 
 #include "model/telemetry/flow.h"
 #include "model/usage/api_traffic.h"
+#include "server/traffic/traffic_merge.h"
 #include "tests/unit/server/cluster_rig.h"
 
 namespace mesh::server::traffic_intake_test {
@@ -133,6 +134,26 @@ TEST_CASE("traffic intake: the leader acknowledges valid reports and rejects und
              .value()
              .truncated);
   EXPECT(code_of(model::kApiUsagePath, encode(model::ApiUsageQuery{.api = "unknown"})) == Code::NotFound);
+}
+
+TEST_CASE(
+    "traffic intake: a person's calls come from a forwarding host or the destination, and are no symptom") {
+  const auto step = [](const char* runs, bool forwards, const char* source, const char* destination) {
+    TrafficIntake intake(Leader::at(0));
+    const auto member = std::make_shared<const model::Member>(model::Member{.name = "a", .services = {runs}});
+    const TrafficIntake::Arrival from{
+        .node_id = "a", .member = member, .restricted = true, .forwards = forwards};
+    REQUIRE(intake.add(from, calls(source, destination)).ok());
+    return std::make_shared<const model::TrafficStep>(intake.close({kStart, Leader::at(2)}));
+  };
+  EXPECT_EQ(step("door", true, "person/alice", "db")->pairs.size(), 1U);
+  EXPECT_EQ(step("db", false, "person/alice", "db")->pairs.size(), 1U);
+  EXPECT(step("alice", false, "person/alice", "db")->pairs.empty());
+  EXPECT(step("door", true, "web", "db")->pairs.empty());
+  EXPECT(step("web", true, "web", "person/alice")->pairs.empty());
+  EXPECT(without_people(step("door", true, "person/alice", "db"))->pairs.empty());
+  const model::TrafficStepPtr of_services = step("web", true, "web", "db");
+  EXPECT(without_people(of_services) == of_services);
 }
 
 }  // namespace mesh::server::traffic_intake_test

@@ -462,4 +462,19 @@ TEST_CASE("a deletion in a batch accepts Consul's spellings of the source") {
   EXPECT_EQ(batch.deletions.at(1).source, "peer/west/web");
 }
 
+TEST_CASE("protecting a service needs nothing of a person, and keeps the rules for people") {
+  Site site(true);
+  site.rule("person/*", "db", IntentionAction::Allow);
+  site.mesh_call("person/alice");
+  site.step();
+  const model::ServicePlan plan = site.step();
+  EXPECT(plan.next == ProtectionStage::Protected);
+  EXPECT(plan.callers.at(0).need == CallerNeed::Nothing);
+  EXPECT_EQ(plan.gaps, Lines());
+  EXPECT(site.catalog().intention_between("person/alice", "db") == nullptr);
+  EXPECT(site.allows("person/alice"));
+  site.step({.step = ProtectStep::Undo});
+  EXPECT(site.allows("person/alice"));
+}
+
 }  // namespace mesh::agent::protect_planner_test

@@ -290,4 +290,21 @@ TEST_CASE("a scan of random paths displaces neither known paths nor failing ones
   }
 }
 
+TEST_CASE("the tally counts a person's requests, denials and bytes, which the metrics do not name") {
+  CallTally tally;
+  const model::CallEnd end{.reason = model::ReasonCode::DeniedByIntention, .http = true, .status = 403};
+  tally.count({.source = "person/alice",
+               .destination = "api",
+               .end = end,
+               .result = model::classify_call(end),
+               .sent = 5});
+  const ServiceName api("api");
+  const MeshEndpoint instance;
+  tally.count_in_flight("person/alice", api, {api, &instance}, {.sent = 7});
+  const auto counts = tally.take(ProxySnapshot()).at(0).counts;
+  EXPECT_EQ(counts[model::TrafficColumn::Requests], 1U);
+  EXPECT_EQ(counts[model::TrafficColumn::Denied], 1U);
+  EXPECT_EQ(counts[model::TrafficColumn::Sent], 12U);
+}
+
 }  // namespace mesh::proxy::call_tally_test
