@@ -114,6 +114,16 @@ void name_deciding_source(const model::Catalog& catalog, model::Finding& step) {
   name_among(catalog.intentions());
 }
 
+// The proxy tracks no logins until a host is enabled.
+void explain_person(const model::Catalog& catalog, Findings& steps) {
+  for (model::Finding& step : steps) {
+    if (step.check == "policy") name_deciding_source(catalog, step);
+    if (step.check == "caller" && catalog.forwarders().size() == 0)
+      step = warning({"caller", step.where}, "cannot connect, because no host forwards for people",
+                     "meshctl people enable HOST");
+  }
+}
+
 void explain_missing_instances(const RegistrationFacts& facts, Findings& steps) {
   std::string explained;
   for (auto step = steps.begin(); step != steps.end();) {
@@ -156,9 +166,7 @@ void explain_local_instances(const RegistrationFacts& facts, const std::string& 
 void explain_absent_services(const RegistrationFacts& facts, const model::ExplainQuestion& question,
                              Findings& steps) {
   explain_source(facts, question.source, steps);
-  for (model::Finding& step : steps)
-    if (step.check == "policy" && model::is_principal_source(question.source))
-      name_deciding_source(facts.view.catalog, step);
+  if (model::is_principal_source(question.source)) explain_person(facts.view.catalog, steps);
   explain_missing_instances(facts, steps);
   explain_local_instances(facts, question.destination, steps);
 }

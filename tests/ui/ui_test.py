@@ -660,7 +660,7 @@ def servers_down(shop, page):
 def a_denied_person_gets_a_grant(shop, page):
     person = "person/dave@example.com"
     shop.server.ctl("acl", "token", "create", "--person", person)
-    page.open(f"explain?source={person}&destination=orders", "This call is denied", "is signed in")
+    page.open(f"explain?source={person}&destination=orders", "This call is denied", "no host forwards")
     page.click("Allow…")
     page.fill("Reason", "repair")
     expect(not page.count("dialog .notice.warn"), "the person is taken for an unknown service")
