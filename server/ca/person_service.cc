@@ -43,11 +43,12 @@ Result<Ca::Order> PersonService::order_for(const model::NodeId& node, const std:
 
   const model::Cluster& cluster = *catalog.cluster();
   const model::ClusterName name{model::trust_domain(cluster.id, cluster.domain), cluster.datacenter};
+  const LeafSubject host{.node_id = node, .service = {}};
   Ca::Order order{*root,
                   *sealed,
                   {},
-                  plan_leaf(cluster, *root, {.node_id = node}, net::random_bytes(kSerialBytes), now),
-                  chain_above(roots, {.node_id = node})};
+                  plan_leaf(cluster, *root, host, net::random_bytes(kSerialBytes), now),
+                  chain_above(roots, host)};
   order.plan.row.uri = model::person_uri(person->id, name);
   order.plan.row.not_after =
       std::min<WallTime>(std::chrono::floor<seconds>(now + model::kPersonCertificateLife), root->not_after);
