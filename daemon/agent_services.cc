@@ -224,8 +224,10 @@ void AgentServices::confirm_run(const std::string& service, std::optional<std::u
                                 UniqueFunction<void(Result<model::RunOrigin>)> done) {
   Result<model::RunOrigin> origin = callers_->origin_of(service);
   const auto is_of_service = [&service](const auto& entry) { return entry.second.service == service; };
-  if (!origin.ok() && origin.error().code == Code::NotFound && std::ranges::any_of(*snapshot()->instances, is_of_service))
-    origin = origin.error().reworded("the service {} has its own network namespace; run the command inside it", service);
+  if (!origin.ok() && origin.error().code == Code::NotFound &&
+      std::ranges::any_of(*snapshot()->instances, is_of_service))
+    origin = origin.error().reworded(
+        "the service {} has its own network namespace; run the command inside it", service);
   if (!origin.ok() || !cgroup) return done(std::move(origin));
   const bool has_rule =
       std::ranges::any_of(snapshot()->processes->rules(), [&](const proxy::ProcessRule& rule) {

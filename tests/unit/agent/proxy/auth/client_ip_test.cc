@@ -230,7 +230,8 @@ TEST_CASE("without the helper's route, a person is refused unless the host makes
     return failure.value_or("no result");
   };
   EXPECT_EQ(dial(true), "");
-  EXPECT(dial(false).starts_with("the host " + bare.worker.snapshot()->node_name + " is not set up for people"));
+  EXPECT(
+      dial(false).starts_with("the host " + bare.worker.snapshot()->node_name + " is not set up for people"));
   EXPECT(dial(false).find("meshd-steer has not added the route") != std::string::npos);
 }
 
