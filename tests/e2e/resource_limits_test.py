@@ -92,9 +92,9 @@ class ResourceLimits(Lab):
         return "one finding, and skipped checks have no fix"
 
     def doctor_without_a_connection(self):
+        """The limit leaves only the standard streams, since the daemon may close and reuse any other."""
         for host in (self.a, self.b):
-            with held_connections(host, HELD_CONNECTIONS), \
-                    descriptor_limit(host, limit=HELD_CONNECTIONS // 2) as limit:
+            with held_connections(host, HELD_CONNECTIONS), descriptor_limit(host, limit=3) as limit:
                 for address in (host.socket, "127.0.0.1:8500"):
                     status, out, err = host.host.run([self.programs.meshctl, "doctor", *host.place, "--json",
                                                       "--timeout", "1s", "--address", address], check=False)
