@@ -30,6 +30,7 @@ def prints(words, out, err=""):
 def provider(name, url):
     return put(f"single sign-on with {name}", "acl/auth-method", {"Name": name, "Type": "oidc", "Config": {
         "OIDCDiscoveryURL": url, "OIDCClientID": "mesh", "OIDCClientSecret": "secret",
+        "ListClaimMappings": {"groups": "groups"},
         "AllowedRedirectURIs": ["http://localhost:8550/oidc/callback"]}}, token="@root")
 
 
