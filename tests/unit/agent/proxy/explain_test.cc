@@ -275,7 +275,7 @@ TEST_CASE("a request to a service without HTTP is explained as the connection th
 TEST_CASE("a person is not admitted by the default, and is offered a temporary grant") {
   const ProxySnapshot snapshot = site(true);
   const auto steps = explain(snapshot, {"person/alice", "db"}).findings;
-  EXPECT(text(snapshot, "person/alice", "db").starts_with("warning caller person/alice: is not signed in"));
+  EXPECT(text(snapshot, "person/alice", "db").starts_with("warning caller person/alice: cannot connect, because no forwarding host is enabled"));
   EXPECT(steps.back().level == model::FindingLevel::Error);
   EXPECT(steps.back().what.starts_with("denied, because no rule for people matches"));
   EXPECT_EQ(steps.back().fix, "meshctl intentions allow person/alice db --for 1h --why REASON");
