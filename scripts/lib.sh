@@ -215,6 +215,18 @@ build_commit() {
 # build_release VERSION TARGET...: the same for one of the releases.
 build_release() { build_commit "build/releases/$1" "${release_commits[$1]}" "${@:2}"; }
 
+# package_release VERSION: builds a release's packages for this architecture, with its own scripts. Prints their folder.
+package_release() {
+  local tree=$root/build/releases/$1-packages
+  if [ ! -f "$tree/build/dist/SHA256SUMS" ]; then
+    [ -d "$tree" ] || git clone --quiet --no-checkout --no-hardlinks "$root" "$tree" || die "cannot copy the repository"
+    git -C "$tree" checkout --quiet --detach "${release_commits[$1]}" || die "$1 is not in this repository; fetch its full history"
+    (lock_machine build && MBEDTLS_SOURCE=pinned "$tree/packaging/release" --no-profile --arch "$host_arch") >&2 ||
+      die "the packages of $1 do not build"
+  fi
+  echo "$tree/build/dist"
+}
+
 # unpack_kernel FOLDER SUITE ARCH [PACKAGE...]: unpacks Debian's cloud kernel and the packages into that absolute path.
 unpack_kernel() (
   download=$1.download

@@ -14,6 +14,7 @@ STAGES = [
     Stage("build-arm64", f"packaging/release --arch arm64 --out {DIST}/1"
                          f" && scripts/platforms --packages {DIST}/1 arm64-build"),
     Stage("build-releases", "scripts/upgrade --build-only"),
+    Stage("build-nspawn", f"scripts/nspawn --packages {DIST} --build-only", ("build-amd64",)),
     Stage("build-fuzzers", "scripts/fuzz --build-only"),
     Stage("build-threads", "scripts/test --threads --build-only", optional=True),
     Stage("build-coverage", "scripts/test --coverage --build-only", optional=True),
@@ -23,7 +24,7 @@ STAGES = [
     Stage("e2e", f"{TEST} --packages {DIST}/1 --full", ("build-e2e",)),
     Stage("upgrade", f"scripts/upgrade --new-build {PACKAGED}", ("build-e2e", "build-releases")),
     Stage("vm", f"scripts/vm --build {PACKAGED}", ("build-e2e",)),
-    Stage("nspawn", f"scripts/nspawn --packages {DIST}", ("build-amd64",)),
+    Stage("nspawn", f"scripts/nspawn --packages {DIST}", ("build-nspawn",)),
     Stage("platforms", f"scripts/platforms --packages {DIST}/1", ("build-amd64", "build-arm64")),
     Stage("clients", f"MESH_IMAGE_FILE=$(realpath {DIST}/1/*-amd64.oci.tar)"
                      f" scripts/clients --build {PACKAGED}", ("build-e2e",)),

@@ -23,6 +23,7 @@ def parse_options():
     parser = argparse.ArgumentParser(description="A part of scripts/nspawn, which documents these options.")
     parser.add_argument("--tree", required=True)
     parser.add_argument("--packages", required=True)
+    parser.add_argument("--previous", help="the packages of the last release")
     parser.add_argument("--restarts", type=int, required=True)
     parser.add_argument("--rounds", type=int, required=True)
     return parser.parse_args()
