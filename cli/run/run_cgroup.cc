@@ -31,8 +31,10 @@ constexpr int kScopeAttempts = 8;  // another run may remove a cgroup before it 
 
 bool systemd_owns_cgroups() { return ::access("/run/systemd/system", F_OK) == 0; }
 
+// Any user could lock the folder, but only root can open cgroup.kill, which exists since Linux 5.14.
 UniqueFd lock_cgroup(const std::string& folder, int kind) {
-  UniqueFd fd(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  UniqueFd fd(::open((folder + "/cgroup.kill").c_str(), O_WRONLY | O_CLOEXEC));
+  if (!fd && errno == ENOENT) fd = UniqueFd(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   return fd && ::flock(fd.get(), kind | LOCK_NB) == 0 ? std::move(fd) : UniqueFd();
 }
 
@@ -139,7 +141,7 @@ Status RunCgroup::start_scope(const std::string& unit, const std::string& servic
 Status RunCgroup::claim(const model::RunOrigin& origin) {
   lock_ = lock_cgroup(folder(), LOCK_SH);
   struct stat status{};
-  if (!lock_ || ::fstat(lock_.get(), &status) != 0) return io_error("locking " + folder(), errno);
+  if (!lock_ || ::stat(folder().c_str(), &status) != 0) return io_error("locking " + folder(), errno);
   id_ = status.st_ino;
   return net::mark_run_scope(folder(), encode(origin));
 }

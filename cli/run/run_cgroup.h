@@ -33,7 +33,7 @@ class RunCgroup {
   std::string root_;
   std::string path_;
   std::uint64_t id_ = 0;
-  UniqueFd lock_;           // on the folder; shows other runs that this process is alive
+  UniqueFd lock_;           // shows other runs that this process is alive
   pid_t placeholder_ = -1;  // keeps systemd's scope alive until the command has joined it
 };
 

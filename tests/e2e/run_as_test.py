@@ -4,6 +4,7 @@
     run_as_test.py BUILD-FOLDER [nftables]
 """
 
+import fcntl
 import glob
 import json
 import os
@@ -181,7 +182,10 @@ class RunAs:
                 command.send_signal(number)
                 expect(command.wait() == status, f"status {command.returncode} after {number}")
                 if number == signal.SIGKILL:
+                    folder = os.open(scopes()[0], os.O_RDONLY)  # any user can lock it
+                    fcntl.flock(folder, fcntl.LOCK_EX)
                     self.run(WIKI, "true")
+                    os.close(folder)
                 expect(not scopes() and command.stdout.read() == "", f"left behind: {scopes()}")
 
     def agent_restart(self):
