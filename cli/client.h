@@ -96,6 +96,7 @@ class Client {
     token_ = std::move(secret);
     unknown_token_remedy_ = std::move(remedy);
   }
+  [[nodiscard]] const std::string& token() const { return token_; }
 
   // Adds ?dc= to all later requests, unless the name is empty.
   void set_datacenter(std::string name) { datacenter_ = std::move(name); }

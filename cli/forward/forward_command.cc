@@ -5,6 +5,7 @@
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 
 #include "base/clock.h"
 #include "base/os/spawn.h"
@@ -67,6 +68,10 @@ Result<ForwardTarget> forward_target(Invocation& run) {
                      ? "sign in there with 'meshctl login --address https://HOST:PORT'"
                      : "give it with --address or MESHD_HTTP_ADDR");
   MESH_TRY(client, run.client(kForwardTimeout));
+  if (std::error_code failure; !file.empty() && !std::filesystem::is_regular_file(file, failure))
+    return ForwardTarget{run.argument(0), path,  // a pipe can be read only once
+                         [token = client->token()] { return Result<std::string>(token); },
+                         "ask an operator for a new token, and start 'meshctl forward' again"};
   if (!file.empty())
     return ForwardTarget{run.argument(0), path, [file] { return read_token_file(file, "--secret-file"); },
                          fmt::format("ask an operator for a new token, and save it in {}", file)};

@@ -103,7 +103,9 @@ void ForwardRelay::on_timer() {
 
 void ForwardRelay::abort(End end, const std::string& reason) {
   if (is_over()) return;
-  lost_data_ = end != End::Closed && has_unsent();
+  // A client that resets its connection does not expect its last, unacknowledged message to arrive.
+  lost_data_ =
+      end == End::Closed ? has_unread_data(static_cast<const net::Stream&>(*client_.stream)) : has_unsent();
   failed_unnoticed_ = end != End::Closed && has_hung_up(*client_.stream);
   timer_.stop();
   for (const Side* side : {&client_, &host_})

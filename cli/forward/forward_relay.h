@@ -40,8 +40,8 @@ class ForwardRelay {
   void retry(const std::string& reason);
 
   [[nodiscard]] bool is_over() const { return !on_end_; }
-  // Whether the forwarding host has yet to acknowledge something that the client has sent. After a rejection
-  // or a cut, whether that was so at the time.
+  // Whether the forwarding host has yet to acknowledge something that the client has sent. After a failure,
+  // whether that was so at the time.
   [[nodiscard]] bool has_unsent() const;
   [[nodiscard]] bool failed_unnoticed() const { return failed_unnoticed_; }  // see has_hung_up()
 

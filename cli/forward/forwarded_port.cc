@@ -144,8 +144,7 @@ bool ForwardedPort::drain(const bool& interrupted) {
   const auto has_unsent = [this] {
     return std::ranges::any_of(connections_, [](const Connection& one) { return one.relay->has_unsent(); });
   };
-  listener_->pause();  // the port stays bound, so that no other user can take it yet
-  draining_ = true;
+  draining_ = true;  // the listener continues, because the command's last connections may still be queued
   const MonoTime deadline = loop.now() + kForwardDrainMax;
   while (!loop.run_until([&] { return interrupted || (connections_.empty() && !cut_reason_); },
                          kForwardDrainStep))

@@ -147,16 +147,20 @@ Status store_login(const Invocation& run, Client& client, const SavedLogin& logi
   return {};
 }
 
-// Whether a command without an address means an agent on this host, which may be stopped.
-bool defaults_to_local_agent(const Invocation& run) {
+enum class LoginStep : std::uint8_t { Login, Logout };
+
+// Whether a command without an address means an agent on this host, which may be stopped. A logout does only
+// if there is a login to end.
+bool defaults_to_local_agent(const Invocation& run, LoginStep step) {
   const auto client = run.make_client(seconds(10));
   if (!client.ok()) return true;
   const auto login = read_saved_login((*client)->agent());
-  return !login.ok() || *login || (*client)->identify_agent().ok();
+  return !login.ok() || *login || (step == LoginStep::Login && (*client)->identify_agent().ok());
 }
 
-Status apply_saved_address(Invocation& run) {
-  const bool applies = !given_address(run).empty() || (has_https_login() && !defaults_to_local_agent(run));
+Status apply_saved_address(Invocation& run, LoginStep step) {
+  const bool applies =
+      !given_address(run).empty() || (has_https_login() && !defaults_to_local_agent(run, step));
   return applies ? use_saved_address(run) : Status();
 }
 
@@ -166,7 +170,7 @@ Status run_login(Invocation& run) {
     return error(Code::Invalid, "--device cannot be combined with --callback-port or --no-browser");
   MESH_TRY_STATUS(reject_empty_flag(run, "token-sink-file"));
   MESH_TRY(timeout, run.timeout(model::kOidcLoginTime));
-  if (given_address(run).empty()) MESH_TRY_STATUS(apply_saved_address(run));
+  if (given_address(run).empty()) MESH_TRY_STATUS(apply_saved_address(run, LoginStep::Login));
   MESH_TRY(client, run.client(model::kOidcStepTime + seconds(5)));
   if (!run.has("token-sink-file")) MESH_TRY_STATUS(saved_login_path(client->agent()));
   MESH_TRY(method, choose_login_method(run, *client));
@@ -188,7 +192,7 @@ Status run_login(Invocation& run) {
 }
 
 Status run_logout(Invocation& run) {
-  if (!run.has("secret-file")) MESH_TRY_STATUS(apply_saved_address(run));
+  if (!run.has("secret-file")) MESH_TRY_STATUS(apply_saved_address(run, LoginStep::Logout));
   MESH_TRY(client, run.client());
   const auto login = read_saved_login(client->agent());
   if (run.has("secret-file")) {

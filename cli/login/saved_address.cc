@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <set>
 
+#include "base/clock.h"
 #include "cli/invocation.h"
 #include "cli/login/saved_login.h"
 #include "cli/output.h"
@@ -14,9 +15,10 @@ namespace {
 
 constexpr std::string_view kSavedScheme = "https://";
 
-// A file's name is its escaped address. Reading it under that address checks its owner.
+// A file's name is its escaped address. Reading it under that address checks its owner. Expired logins count
+// only if there is no other.
 std::set<std::string> saved_https_addresses() {
-  std::set<std::string> addresses;
+  std::set<std::string> addresses, expired;
   const auto folder = saved_login_path("");
   if (!folder.ok()) return addresses;
   std::error_code failure;
@@ -24,9 +26,12 @@ std::set<std::string> saved_https_addresses() {
        file.increment(failure)) {
     const auto address = net::percent_decode(file->path().filename().string());
     if (!address.ok() || !address->starts_with(kSavedScheme) || address->ends_with(".tmp")) continue;
-    if (const auto login = read_saved_login(*address); !login.ok() || *login) addresses.insert(*address);
+    if (const auto login = read_saved_login(*address); !login.ok())
+      addresses.insert(*address);
+    else if (*login)
+      (wall_now() < (*login)->expires_at ? addresses : expired).insert(*address);
   }
-  return addresses;
+  return addresses.empty() ? expired : addresses;
 }
 
 }  // namespace

@@ -13,13 +13,14 @@ import subprocess
 import types
 from pathlib import Path
 
-from harness import expect, waiter
+from harness import PYTHON, expect, waiter
 from mesh import run_steps
 from people_site import USER, PeopleSite
 from programs import Sshd
 
 ALICE = "person/alice@example.com"
 ECHO_PORT, SINK_PORT, WEB_PORT, API_PORT, RELAY_PORT, TUNNEL_PORT = 5432, 5433, 8080, 8501, 15432, 15433
+QUIET_PORT, DEAF_PORT = 5434, 5435
 SIZE = 8 << 20
 
 # The sink pauses first, so that an upload is still in flight when its client exits.
@@ -33,6 +34,12 @@ class Handler(socketserver.StreamRequestHandler):
                 self.wfile.write(b"go\n")
                 time.sleep(1)
                 print(hashlib.sha256(self.rfile.read()).hexdigest(), file=sys.stderr, flush=True)
+            elif port == {QUIET_PORT}:
+                sys.stderr.write(self.rfile.read().decode())
+            elif port == {DEAF_PORT}:
+                for _ in range(200):
+                    self.wfile.write(b"busy\n")
+                    time.sleep(0.1)
             elif port == {WEB_PORT}:
                 while self.rfile.readline().strip():
                     pass
@@ -40,9 +47,17 @@ class Handler(socketserver.StreamRequestHandler):
             else:
                 self.wfile.writelines(self.rfile)
 socketserver.ThreadingTCPServer.daemon_threads = True
-for port in {ECHO_PORT, SINK_PORT, WEB_PORT}:
+socketserver.ThreadingTCPServer.request_queue_size = 256
+for port in {ECHO_PORT, SINK_PORT, QUIET_PORT, DEAF_PORT, WEB_PORT}:
     threading.Thread(target=socketserver.ThreadingTCPServer(("", port), Handler).serve_forever).start()
 print("ready", flush=True)
+"""
+# Writes until every buffer on the way is full.
+FILL = """
+import contextlib, socket, sys
+with socket.create_connection(("127.0.0.1", int(sys.argv[1])), 1) as sink, contextlib.suppress(TimeoutError):
+    while True:
+        sink.sendall(bytes(1 << 20))
 """
 CONNECT = "exec 3<>/dev/tcp/{host}/{port}; "
 PING = 'echo ping >&3; read -r reply <&3; echo "got $reply"; '
@@ -70,9 +85,11 @@ class UserSshd(Sshd):
 class Workstation(PeopleSite):
     def steps(self):
         return [self.a_login, self.other_addresses, self.exit_statuses, self.an_upload_outlasts_its_command,
-                self.lost_data_fails_the_command, self.a_response_that_ends_with_its_connection,
+                self.queued_connections_outlast_their_command, self.lost_data_fails_the_command,
+                self.a_reset_upload_fails_the_command, self.a_token_from_a_pipe,
+                self.an_expired_login_elsewhere, self.a_response_that_ends_with_its_connection,
                 self.signals_reach_the_command, self.ctrl_c_leaves_the_port_open, self.a_user_namespace,
-                self.through_ssh, self.the_end_of_access_is_explained]
+                self.through_ssh, self.logout_on_a_host_with_an_agent, self.the_end_of_access_is_explained]
 
     def log_in(self):
         """Only the login is given the address and the CA."""
@@ -85,7 +102,8 @@ class Workstation(PeopleSite):
         expect(result[0] == status and text in result[2] and not result[1], f"{words}: {result}")
 
     def a_login(self):
-        ports = [{"name": "main", "port": ECHO_PORT}, {"name": "sink", "port": SINK_PORT}]
+        ports = [{"name": "main", "port": ECHO_PORT}, {"name": "sink", "port": SINK_PORT},
+                 {"name": "quiet", "port": QUIET_PORT}, {"name": "deaf", "port": DEAF_PORT}]
         self.back.add_service_file("services", json.dumps({"services": [
             {"name": "db", "ports": ports}, {"name": "web", "port": WEB_PORT, "protocol": "http"}]}))
         self.door.add_service_file("api", json.dumps({"addresses": {"https": "0.0.0.0"},
@@ -118,6 +136,35 @@ class Workstation(PeopleSite):
         script = CONNECT + f"read -r go <&3; head -c {SIZE} /dev/zero >&3"
         self.alice.ctl("forward", "db:sink", "--", "bash", "-c", script)
         self.application.await_log(hashlib.sha256(bytes(SIZE)).hexdigest())
+
+    def queued_connections_outlast_their_command(self):
+        script = ("kill -STOP $PPID; for n in $(seq 200); do echo queued >/dev/tcp/{host}/{port}; done; "
+                  "kill -CONT $PPID")
+        self.alice.ctl("forward", "db:quiet", "--", "bash", "-c", script)
+        eventually("every message arrives", lambda: self.application.log_text().count("queued") == 200)
+
+    def a_reset_upload_fails_the_command(self):
+        """The service does not read, so part of the upload is with meshctl when the client resets."""
+        self.expect_failure(1, "did not reach db", "db:deaf", "--", PYTHON, "-c", FILL, "{port}")
+
+    def a_token_from_a_pipe(self):
+        words = self.alice.command("forward", "db", "--secret-file", "/dev/stdin", "--address",
+                                   self.address.url, "--ca-file", self.address.ca_file,
+                                   "--", "bash", "-c", CONNECT + PING)
+        script = f'echo {self.alice.secret} | "$@"'
+        output = self.workstation.host.run(["sh", "-c", script, "sh", *words], user=USER)[1]
+        expect(output == "got ping\n", output)
+
+    def an_expired_login_elsewhere(self):
+        [saved] = self.alice.home.glob(".config/meshd/logins/*")
+        other = saved.with_name(saved.name.replace(self.address.ip, "retired.invalid"))
+        expired = {**json.loads(saved.read_text()), "ExpirationTime": "2020-01-01T00:00:00Z"}
+        other.write_text(json.dumps(expired))
+        os.chown(other, USER, USER)
+        self.alice.ctl("forward", "db", "--", "true")
+        other.write_text(saved.read_text())
+        self.expect_failure(2, "several addresses", "db")
+        other.unlink()
 
     def lost_data_fails_the_command(self):
         """The client closes without reading, and the token is unknown or missing when it connects."""
@@ -186,6 +233,13 @@ class Workstation(PeopleSite):
                     expect(echoes(connection) == (account == "alice"), f"{account}: {db.program.log_tail()}")
                 ssh.stop(signal.SIGTERM)
             db.program.await_log("rejected a connection from UID 0")
+
+    def logout_on_a_host_with_an_agent(self):
+        def on_door(*words):
+            return self.door.host.run(self.alice.command(*words), user=USER)[1]
+        expect(self.door.name in on_door("members"), "the local agent is not the default")
+        expect(on_door("logout") == "signed out\n", "logout did not find the login")
+        self.log_in()
 
     def the_end_of_access_is_explained(self):
         with self.alice.forward("db") as db:
