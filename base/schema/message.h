@@ -72,6 +72,8 @@ inline constexpr FieldFlags kSecurity = 256;
 inline constexpr FieldFlags kConsulSecurity = 512;  // the same for a field that Consul has; see TreeOptions::consul_blanks
 // Only a file can set it. In JSON it is an unknown field, so no API client can.
 inline constexpr FieldFlags kFilesOnly = 1024;
+// For a list that is a security setting: [] would lift the restriction, so it is an error too.
+inline constexpr FieldFlags kNonEmpty = 2048;
 
 // For a message that has several kinds: the kinds that accept a field. All zero: every kind.
 using FieldOwners = std::array<std::uint8_t, 3>;

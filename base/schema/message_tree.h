@@ -149,8 +149,9 @@ class TreeReader {
 
   static bool is_blank(View value) { return value.is_null() || value.text() == ""; }
 
-  // [] and {} are deliberate, so they are left to validation.
+  // [] and {} are deliberate, so they are left to validation, unless it could not tell them from an absent field.
   [[nodiscard]] bool is_blank_restriction(const FieldRow& row, View value) const {
+    if (row.has(kNonEmpty) && value.is_list() && value.size() == 0) return true;
     if (!row.has(never_blank())) {
       const bool is_text = (row.kind == FieldKind::Text || row.kind == FieldKind::Enum) && row.shape != FieldShape::List;
       return row.has(kConsulSecurity) && !is_text && value.text() == "";

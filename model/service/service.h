@@ -72,7 +72,7 @@ struct ServiceAddress {
   F(2, std::string, cgroup, "Cgroup", "path below the cgroup root", kOmitEmpty | kSecurity)                  \
   F(3, std::string, user, "User", "name or number", kOmitEmpty | kSecurity)                                  \
   F(4, std::string, exe, "Exe", "always refused; use unit, cgroup or user", kOmitEmpty)                      \
-  F(5, ListOf<std::string>, units, "Units", "several systemd units, of which any matches; not in the catalog", kOmitEmpty | kSecurity)
+  F(5, ListOf<std::string>, units, "Units", "several systemd units, of which any matches; not in the catalog", kOmitEmpty | kSecurity | kNonEmpty)
 // In an instance, `units` is empty or has several entries, and `unit` is the first. A release that lacks `units` thus reads a
 // narrower rule.
 struct ProcessMatch {

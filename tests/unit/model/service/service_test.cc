@@ -267,6 +267,7 @@ TEST_CASE("a list of units is validated, and a reader that lacks it gets the fir
   EXPECT(first_fault(json(R"("Units":["a@.service","a@*.service"])")).ends_with("is listed twice"));
   EXPECT(first_fault(json(R"("Unit":"c.service","Units":["a.service"])")).ends_with("list all units there"));
   EXPECT(first_fault(json(R"("Cgroup":"c","Units":["a.service"])")).ends_with("specify only one"));
+  EXPECT_FALSE(from_json<ServiceDefinition>(parse_json(json(R"("Units":[],"User":"web")")).value()).ok());
   const ServiceInstance single = instance(R"("Unit":"a.service","User":"web")");
   EXPECT(instance(R"("Units":["a.service"],"User":"web")") == single);
   const ServiceInstance several = instance(R"("Units":["a.service","b@*.service"],"User":"web")");
