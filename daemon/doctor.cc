@@ -38,6 +38,8 @@ void add_ports(const DoctorSources& from, agent::DoctorFacts& to) {
       to.ports.push_back({.key = "ports.dns", .protocol = protocol, .where = address});
   add_port(from, to, "ports.metrics", from.config.ports.metrics, PortProtocol::Tcp);
   add_port(from, to, "ports.forward", from.config.ports.forward, PortProtocol::Tcp);
+  to.lacks_forward_port = from.config.ports.forward == model::kPortOff &&
+                          from.view.catalog.forwarders().find(from.view.local.node().id.text()) != nullptr;
   if (from.mesh == nullptr || from.mesh->steering() == nullptr) return;
   add_port(from, to, "ports.mesh", from.config.ports.mesh, PortProtocol::Tcp);
   for (const PortProtocol protocol : {PortProtocol::Udp, PortProtocol::Tcp})
@@ -151,10 +153,10 @@ void add_exposures(const DoctorSources& from, agent::DoctorFacts& to) {
 }
 
 // meshd-netns adds the route in the namespaces that the agent enters.
-std::set<std::string> unrouted_for_people(const DoctorSources& from) {
+std::set<std::string> open_to_people(const DoctorSources& from) {
   std::set<std::string> ids;
   const model::Catalog& catalog = from.view.catalog;
-  if (catalog.forwarders().size() == 0 || net::is_client_table_awaited() || net::has_client_route()) return ids;
+  if (catalog.forwarders().size() == 0 || net::is_client_table_awaited()) return ids;
   for (const auto& [id, service] : from.view.local.services()) {
     const model::ServiceInstance target = service.dialled();
     const auto ip = net::IpAddress::parse(target.address);
@@ -167,7 +169,9 @@ std::set<std::string> unrouted_for_people(const DoctorSources& from) {
 
 agent::ClientIpFact client_ip_fact(const DoctorSources& from, const SteeringService& steering) {
   agent::ClientIpFact fact;
-  fact.for_people = unrouted_for_people(from);
+  fact.for_people = open_to_people(from);
+  fact.people_routed = fact.for_people.empty() || net::has_client_route();
+  fact.fix = steering.uses_helper() ? "run 'systemctl restart meshd-steer'" : "apply the output of 'meshctl kubernetes manifest'";
   fact.people_are_local = model::has_loopback_address(from.view.local.node());
   bool needs_route = false;  // meshd-netns adds those in namespaces
   for (const auto& [id, service] : from.view.local.services()) {
@@ -179,8 +183,7 @@ agent::ClientIpFact client_ip_fact(const DoctorSources& from, const SteeringServ
   }
   if (fact.preserving.empty() || net::is_client_table_awaited()) return fact;
   fact.routed = !needs_route || net::has_client_route();
-  fact.fix = steering.uses_helper() ? "run 'systemctl restart meshd-steer'; it needs BPF and cgroup v2"
-                                    : "apply the output of 'meshctl kubernetes manifest'; the node needs BPF and cgroup v2";
+  fact.fix += steering.uses_helper() ? "; it needs BPF and cgroup v2" : "; the node needs BPF and cgroup v2";
   if (net::has_client_table()) return fact;
   if (!steering.uses_helper()) fact.failure = "meshd-netns has not loaded the BPF programs; see its log";
   else fact.failure = steering.helper_runs() ? steering.state().answer.client_failure : "meshd-steer is not running";

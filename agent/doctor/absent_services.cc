@@ -122,6 +122,11 @@ void explain_person(const model::Catalog& catalog, Findings& steps) {
       step = warning({"caller", step.where}, "cannot connect, because no host forwards for people",
                      "meshctl people enable HOST");
   }
+  if (const auto caller = std::ranges::find(steps, model::CheckName("caller"), &model::Finding::check);
+      caller != steps.end())
+    steps.insert(caller + 1,
+                 ok({"client addresses", "the destination's hosts"},
+                    "need meshd-steer to admit people; run 'meshctl doctor' there to check that"));
 }
 
 void explain_missing_instances(const RegistrationFacts& facts, Findings& steps) {

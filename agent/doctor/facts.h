@@ -124,8 +124,9 @@ struct ClientIpFact {
   std::string failure{};               // why they see a placeholder; empty: they do not
   std::string fix{};
   std::set<std::string> filtered{};  // looked at: those that the placeholder cannot reach
-  std::set<std::string> for_people{};  // instances that people may call, if the placeholder has no route
-  bool people_are_local = false;       // they are then not refused
+  std::set<std::string> for_people{};  // instances that people may call from the placeholder
+  bool people_routed = true;           // it has a route
+  bool people_are_local = false;       // without one, they are not refused
 };
 
 // Datagrams for mesh addresses that never reached the agent; zero unless some were dropped recently.
@@ -204,6 +205,7 @@ struct DoctorFacts {
   WallTime now{};
   std::vector<PortFact> ports{};
   bool has_unopened_listener = false;
+  bool lacks_forward_port = false;  // though the host is enabled for people
   std::optional<Duration> clock_ahead{};  // of the servers'; none: not known
   std::optional<ServersFact> servers{};
   std::optional<KeysFact> keys{};  // none: not known

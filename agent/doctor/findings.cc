@@ -274,6 +274,9 @@ Finding of_token_keys(const TokenKeysFact& keys) {
 std::vector<Finding> findings_of(const DoctorFacts& facts) {
   Findings out;
   for (const PortFact& port : facts.ports) out.push_back(of_port(port));
+  if (facts.lacks_forward_port)
+    out.push_back(fault({"configuration", "ports.forward"}, "this host is enabled for people, but has no port for them",
+                        fmt::format("set ports.forward and run 'meshctl restart', or run 'meshctl people disable {}'", facts.node)));
   if (facts.data_dir) out.push_back(of_data_dir(*facts.data_dir));
   if (facts.snapshots) out.push_back(of_snapshots(*facts.snapshots, facts.now));
   // Such a clock also makes the servers and the certificates look faulty.

@@ -77,7 +77,8 @@ void look_for_client_filters(ClientIpFact& host, const std::vector<ServiceFact>&
   std::map<net::IpAddress, bool> suspect;
   for (const ServiceFact& service : services) {
     const net::IpAddress& ip = service.where.ip;
-    if (service.udp || !service.listens || !host.preserving.contains(service.id) || !ip.is_v4() || !net::is_own_address(ip)) continue;
+    const bool from_placeholder = host.preserving.contains(service.id) || (host.people_routed && host.for_people.contains(service.id));
+    if (service.udp || !service.listens || !from_placeholder || !ip.is_v4() || !net::is_own_address(ip)) continue;
     // The application is dialed only on suspicion, because some count connections that say nothing.
     if (!suspect.contains(ip)) suspect[ip] = net::is_placeholder_filtered({ip, 0});
     if (suspect[ip] && net::is_placeholder_filtered(service.where)) host.filtered.insert(service.id);

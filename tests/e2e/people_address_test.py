@@ -38,6 +38,15 @@ for word in sys.argv[1:]:
     threading.Thread(target=listen, args=(listener,)).start()
 print("ready", flush=True)
 """
+ON_DEVICE = """
+import signal, socket
+listener = socket.socket()
+listener.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"eth0")
+listener.bind(("", 7010))
+listener.listen()
+print("ready", flush=True)
+signal.pause()
+"""
 # Both hosts run these, with the names back-KIND and door-KIND.
 KINDS = {"tcp": {"port": 7000}, "web": {"port": 7001, "protocol": "http"},
          "six": {"port": 7002, "address": "::1"}, "proxied": {"port": 7003, "proxy_protocol": "v1"},
@@ -74,7 +83,7 @@ class PeopleAddress:
 
     def steps(self):
         return [self.start, self.postgresql, self.every_kind, self.http, self.namespace, self.warnings,
-                self.without_helper, self.without_bpf]
+                self.packet_filter, self.bound_to_an_interface, self.without_helper, self.without_bpf]
 
     def has_route(self):
         return PERSON in self.back.host.run(["ip", "route", "show", "table", "local"])[1]
@@ -165,6 +174,23 @@ class PeopleAddress:
             same(of("allow", "person/dave", "db", *flags), "")
         expect("cannot check" in of("allow", "person/dave", "absent"), "no warning")
         same(of("deny", "person/erin", "socket") + of("allow", "db", "socket"), "")
+
+    def packet_filter(self):
+        same(people_findings(self.back), [])
+        self.back.host.run(["nft", "add table ip site; "
+                            "add chain ip site guard { type filter hook input priority 0; }; "
+                            "add rule ip site guard ip daddr 127.0.0.0/8 ip saddr != 127.0.0.0/8 drop"])
+        same(people_findings(self.back), ["error"])
+        self.back.host.run(["nft", "delete table ip site"])
+
+    def bound_to_an_interface(self):
+        application = self.back.host.start([PYTHON, "-c", ON_DEVICE], "on-device", stop_signal=signal.SIGKILL)
+        application.read_ready_line()
+        service = {"name": "on-device", "port": 7010, "address": self.back.host.address}
+        self.back.add_service_file("device", json.dumps({"services": [service]}))
+        self.back.reload()
+        eventually("doctor reports it", lambda: people_findings(self.back) == ["error"])
+        application.stop(signal.SIGKILL)
 
     def without_helper(self):
         self.back.steer.stop(signal.SIGTERM)
