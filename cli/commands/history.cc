@@ -99,7 +99,7 @@ std::string by_cell(const JsonValue& entry) { return cell(entry, "By").empty() ?
 
 // Not an error: earlier releases accepted any kind, and a newer agent may record more (model/catalog/history.cc).
 void warn_of_unknown_kind(const Invocation& run) {
-  std::vector<std::string_view> kinds{"node", "service", "check", "intention", "grant", "silence", "acl-secrets", "member", "cluster", "peering", "peer-link", "imported-service"};
+  std::vector<std::string_view> kinds{"node", "service", "check", "intention", "grant", "silence", "acl-secrets", "person", "group", "forwarding-host", "member", "cluster", "peering", "peer-link", "imported-service"};
   for (const EnumTable* table : {&enum_table(model::ConfigKind{}), &enum_table(model::AclKind{})})
     for (const EnumRow& row : table->rows)
       if (!row.text.empty()) kinds.push_back(row.text);

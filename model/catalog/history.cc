@@ -27,6 +27,8 @@ HistorySubject row_subject(const Intention& row) { return {"intention", pair_nam
 HistorySubject row_subject(const Grant& row) { return {"grant", pair_name(row.source, row.destination), {row.destination, row.source}, AclResource::Intention}; }
 HistorySubject row_subject(const AclObject& row) { return {std::string(enum_text(row.kind)), row.name.empty() ? row.id : row.name, {}, AclResource::Acl}; }
 HistorySubject row_subject(const AclSettings& row) { return {"acl-secrets", std::string(enum_text(row.secrets)), {}, AclResource::Acl}; }
+HistorySubject row_subject(const Principal& row) { return {is_group_source(row.name) ? "group" : "person", row.name, {}, AclResource::Acl}; }
+HistorySubject row_subject(const Forwarder& row) { return {"forwarding-host", row.node_id.text(), {}, AclResource::Acl}; }
 HistorySubject row_subject(const Member& row) { return {"member", row.name}; }
 HistorySubject row_subject(const ProblemSilence& row) { return {"silence", row.title, row.services}; }
 HistorySubject row_subject(const Cluster& row) { return {"cluster", row.datacenter}; }
@@ -73,6 +75,8 @@ Status visit_history_row(TableId table, ByteView bytes, const Visitor& visit) {
     case kTableConfig.value(): return visit_decoded<ConfigEntry>(bytes, visit);
     case kTableAcl.value(): return visit_decoded<AclObject>(bytes, visit);
     case kTableAclSettings.value(): return visit_decoded<AclSettings>(bytes, visit);
+    case kTablePrincipals.value(): return visit_decoded<Principal>(bytes, visit);
+    case kTableForwarders.value(): return visit_decoded<Forwarder>(bytes, visit);
     case kTableCluster.value(): return visit_decoded<Cluster>(bytes, visit);
     case kTableMembers.value(): return visit_decoded<Member>(bytes, visit);
     case kTableSilences.value(): return visit_decoded<ProblemSilence>(bytes, visit);
@@ -87,7 +91,8 @@ Status visit_history_row(TableId table, ByteView bytes, const Visitor& visit) {
 
 std::optional<HistoryPart> history_part(TableId table) {
   if (table >= kTableNodes && table <= kTableChecks) return HistoryPart::Catalog;
-  for (const TableId one : {kTableIntentions, kTableGrants, kTableConfig, kTableExtendedConfig, kTableGatewayConfig, kTableAcl, kTableAclSettings, kTableCluster, kTableMembers, kTableSilences})
+  for (const TableId one : {kTableIntentions, kTableGrants, kTableConfig, kTableExtendedConfig, kTableGatewayConfig, kTableAcl, kTableAclSettings, kTableCluster, kTableMembers, kTableSilences,
+                            kTablePrincipals, kTableForwarders})
     if (table == one) return HistoryPart::Policy;
   return std::nullopt;
 }
@@ -153,7 +158,7 @@ void write_history_row(JsonWriter& out, const Rights& rights, TableId table, con
 }
 
 std::string node_of_row(const Catalog& catalog, TableId table, ByteView key) {
-  const Node* node = history_part(table) == HistoryPart::Catalog ? catalog.node(key.substr(0, key.find('\0'))) : nullptr;
+  const Node* node = history_part(table) == HistoryPart::Catalog || table == kTableForwarders ? catalog.node(key.substr(0, key.find('\0'))) : nullptr;
   return node == nullptr ? std::string() : node->name;
 }
 

@@ -39,6 +39,10 @@ HistoryPart part_of(const HistoryEntry& entry) {
   return object.ok() && object->kind == model::AclKind::Token && !object->auth_method.empty() ? HistoryPart::Catalog : HistoryPart::Policy;
 }
 
+bool writes_to(const Transaction& tx, model::TableId table) {
+  return std::ranges::any_of(tx.changes(), [table](const model::RowChange& row) { return row.table_id == table && row.value; });
+}
+
 bool is_withdrawal(const model::Node* before, const model::Node* now) { return before != nullptr && now != nullptr && before->withdrawn != now->withdrawn; }
 
 bool is_coordinate_update(const model::Node* before, const model::Node* now) {
@@ -193,6 +197,8 @@ model::HistoryResponse HistoryTable::page(const model::HistoryRequest& request) 
 void record_history(Transaction& tx, const State& before, const std::string& by) {
   if (!cluster_supports(tx.catalog().cluster(), model::kHistoryLevel)) return;
   std::vector<HistoryEntry> entries;
+  // A login is recorded as its token. Idle people that make room for a new one are not recorded.
+  const bool adds_person = writes_to(tx, model::kTablePrincipals), is_login = adds_person && writes_to(tx, model::kTableAcl);
   for (const model::RowChange& row : tx.changes()) {
     if (!model::history_part(row.table_id) || entries.size() > kHistoryCommandRowsMax) continue;
     if (row.table_id == model::kTableNodes && is_withdrawal(before.catalog().node(row.key), tx.catalog().node(row.key))) continue;
@@ -200,6 +206,7 @@ void record_history(Transaction& tx, const State& before, const std::string& by)
     if (row.table_id == model::kTableNodes && is_coordinate_update(before.catalog().node(row.key), tx.catalog().node(row.key))) continue;
     if (row.table_id == model::kTableChecks && is_output_alone(before.catalog(), tx.catalog(), row.key)) continue;
     if (row.table_id == model::kTableMembers && is_downtime_update(before.member(row.key), tx.state().member(row.key))) continue;
+    if (row.table_id == model::kTablePrincipals && (is_login || (adds_person && row_in(before, row.table_id, row.key)))) continue;
     if (model::is_config_table(row.table_id) && model::config_key_kind(row.key) == model::ConfigKind::AcmeCertificate) continue;
     HistoryEntry entry{tx.index(), tx.time(), by, row.table_id, row.key, row_in(before, row.table_id, row.key), row.value,
                        model::node_of_row(row.value ? tx.catalog() : before.catalog(), row.table_id, row.key)};

@@ -252,7 +252,7 @@ Status select_state_at(const model::Catalog& catalog, History& history, WallTime
   for (const model::PeeringRecord& peering : model::peering_records(catalog))
     rows->try_emplace({model::kPeeringRecordTable, peering.name}, HistoryEntry{.table_id = model::kPeeringRecordTable, .before = encode(peering)});
   // The history alone does not give the complete state of these.
-  constexpr std::array kIncomplete{model::kTableMembers, model::kTableSilences, model::kPeerLinkRecordTable, model::kImportedInstanceRecordTable};
+  constexpr std::array kIncomplete{model::kTableMembers, model::kTableSilences, model::kTablePrincipals, model::kPeerLinkRecordTable, model::kImportedInstanceRecordTable};
   for (auto& [place, row] : *rows)
     if (row.before && std::ranges::count(kIncomplete, row.table_id) == 0) history.entries.push_back({.table_id = row.table_id, .after = std::move(row.before), .node = std::move(row.node)});
   return {};
