@@ -446,9 +446,9 @@ void AgentPart::readiness(UniqueFunction<void(Status)> done) {
   done(check_ready(*agent_->view(), services_.get(), !is_unreached(gossip_.get(), server_), loop_.now() - opened_at_));
 }
 
-void AgentPart::list_connections(std::string source, std::string destination, Done<model::LiveConnections> done) {
+void AgentPart::list_connections(std::string source, std::string destination, bool waiting, Done<model::LiveConnections> done) {
   if (services_ == nullptr) return done(not_joined());
-  services_->data_plane().proxy->list_connections({std::move(source), std::move(destination)}, api_.loop().ref(), std::move(done));
+  services_->data_plane().proxy->list_connections({std::move(source), std::move(destination), waiting}, api_.loop().ref(), std::move(done));
 }
 
 void AgentPart::watch_drain(std::string target, UniqueFunction<void(model::DrainEvidence)> done) {

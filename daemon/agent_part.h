@@ -128,7 +128,7 @@ class AgentPart {
   template <class T>
   using Done = UniqueFunction<void(Result<T>)>;
   void fire_event(gossip::UserEvent event, Done<gossip::UserEvent> done);
-  void list_connections(std::string source, std::string destination, Done<model::LiveConnections> done);
+  void list_connections(std::string source, std::string destination, bool waiting, Done<model::LiveConnections> done);
   void watch_drain(std::string target, UniqueFunction<void(model::DrainEvidence)> done);
   void explain(const model::ExplainQuestion& question, agent::ExamineDone done);
   void probe(const model::ExplainQuestion& question, agent::ExamineDone done);

@@ -62,7 +62,7 @@ using Explain = HostCall<Result<model::Diagnosis>, model::ExplainQuestion>;
 struct HostParts {
   HostCall<Result<model::Diagnosis>> examine{};  // for meshctl doctor
   FireEvent fire{};                              // gossips the event to every member
-  HostCall<Result<model::LiveConnections>, std::string, std::string> connections{};  // by source and destination; empty: all
+  HostCall<Result<model::LiveConnections>, std::string, std::string, bool> connections{};  // by source and destination (empty: all), and only waiting ones
   Explain explain{};  // why a connection or request would be allowed or rejected
   Explain probe{};    // also makes test connections
   HostCall<Result<model::ProcessIdentity>, uid_t, std::optional<std::uint64_t>> identify{};  // a caller, by user and cgroup

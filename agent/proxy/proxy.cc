@@ -279,6 +279,7 @@ void Proxy::list_connections(ConnectionQuery query, net::LoopRef where, UniqueFu
       for (const Connection* connection : each.connections().all()) {
         if (!query.source.empty() && query.source != connection->source()) continue;
         if (!query.destination.empty() && query.destination != connection->destination()) continue;
+        if (query.waiting && connection->live().waiting == Duration{}) continue;
         if (++*matches <= kConnectionsListedMax) listed.push_back(connection->live());
       }
       all.add(std::move(listed));

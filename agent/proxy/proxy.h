@@ -75,6 +75,7 @@ struct ProxyOptions {
 struct ConnectionQuery {
   std::string source;
   std::string destination;
+  bool waiting = false;  // only those that wait for a response
 };
 
 class Taps;

@@ -85,6 +85,7 @@ void Worker::record_denial(const ForwardedClient& client) {
   context_.admission().flows().count(client.person, client.service, decision);
   context_.metrics().accepted(Direction::Outbound);
   context_.metrics().closed(Direction::Outbound, client.person.text(), client.service, decision.reason);
+  if (context_.call_tally().enabled()) context_.call_tally().count_direct(client.person, ServiceName::local(client.service), {decision.reason, 0, 0});
   LOG_INFO("denied a person's connection", {"person", client.person.text()}, {"service", client.service}, {"token", client.token});
 }
 

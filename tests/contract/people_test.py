@@ -90,6 +90,10 @@ def names():
         get("", "mesh/people?name=bob", {"Principals": [{"Groups": ABSENT, "Logins": ABSENT}]}),
         ctl("", "people remove bob", "removed person/bob\n"),
         ctl("", "people remove bob", Text("does not know"), NOT_FOUND),
+        get("the history has an operator's changes, but not those of tokens", "mesh/history?kind=person",
+            {"Entries": AnyOrder({"Name": ALICE}, {"Name": "person/bob", "Before": None},
+                                 {"Name": "person/bob", "After": None})}),
+        ctl("", "history --kind group", Text("group/dba")),
     ]
 
 
@@ -102,6 +106,11 @@ def rules():
         ctl("", "people enable s", Text("^s may forward", "not checked", "ports.forward")),
         ctl("", "people enable typo", Text("typo"), NOT_FOUND),
         ctl("", "people list --json", {"Hosts": ["s"]}),
+        get("", "mesh/history?kind=forwarding-host", {"Entries": [{"Node": "s", "Before": None}]}),
+        soon(get("the host has no port", "mesh/doctor",
+                 {"Findings": Has({"Where": "ports.forward", "Level": "error"})})),
+        get("", "mesh/explain?source=person/dave&destination=db",
+            {"Findings": Has({"What": Text("need meshd-steer")})}),
         prints(["intentions", "audit", GROUP, "db", "--json"], "true\n", Not(Text("no service|no effect"))),
         prints(["intentions", "allow", GROUP, "db", "--for", "1h", "--why", "test"],
                Text("is the group /eng/Data Team of"), Not(Text(NO_HOST))),
@@ -159,6 +168,8 @@ def permissions():
     prefix, _ = token_with("prefix", 'service_prefix "p" { policy = "read" }\n'
                                      'service_prefix "" { policy = "deny" }\n')
     reader, _ = token_with("reader", 'acl = "read"\n')
+    viewer, _ = token_with("viewer", 'agent_prefix "" { policy = "read" }\n'
+                                     'service_prefix "" { policy = "read" intentions = "read" }\n')
     return [
         get("", "mesh/people", str, 403, token=owner), get("", "mesh/people", dict, token=reader),
         *[put("", f"mesh/{path}", {"Subject": "9"}, str, 403, token=reader)
@@ -167,6 +178,9 @@ def permissions():
           for path in ("people/erin", "forwarding-hosts/s")],
         prints(["intentions", "allow", ALICE, "db", "--secret-file", owner_file], f"{ALICE} -> db: allow\n",
                Text("cannot show whom the rule names.*acl:read")),
+        get("explain would reveal the groups", "mesh/explain?source=person/dave&destination=db",
+            Text("cannot see people's names"), 403, token=viewer),
+        get("", "mesh/explain?source=person/*&destination=db", dict, token=viewer),
         get("the service prefix p reveals no person's rules", "connect/intentions", [], token=prefix),
         get("", "connect/intentions/match?by=source&name=person/dave", str, 403, token=prefix),
     ]

@@ -15,6 +15,7 @@ from pathlib import Path
 from harness import expect, waiter
 from mesh import run_steps
 from oidc_provider import USERS
+from otlp import Collector
 from people_calls import (ADMIN_PORT, DB_PORT, UNDECLARED_PORT, WEB_PORT, DirectClient, add_services, ask,
                           await_closed, echoes, get, read_line, start_application, streaming, working)
 from people_site import USER, PeopleSite
@@ -38,12 +39,14 @@ class People(PeopleSite):
                 self.no_rule_for_services_admits_a_person, self.a_denial_prints_the_command_for_a_grant,
                 self.the_application_does_not_see_localhost, self.an_instance_on_the_forwarding_host,
                 self.a_command_runs_with_the_port_open, self.another_user_cannot_use_the_port,
-                self.operators_see_the_person, self.a_name_follows_the_subject, self.groups,
+                self.operators_see_the_person, self.traces_omit_the_name,
+                self.a_name_follows_the_subject, self.groups,
                 self.only_a_live_token_of_a_person_forwards, self.only_declared_ports,
                 self.the_address_serves_nothing_else, self.connections_per_person_are_limited,
                 self.logout_closes_the_connections_of_that_login, self.deleting_a_token_closes_connections,
                 self.a_denial_closes_connections, self.revoking_a_grant_closes_connections,
-                self.disabling_the_host_closes_connections, self.flows_name_the_person]
+                self.disabling_the_host_closes_connections, self.flows_name_the_person,
+                self.the_traffic_history_has_denials]
 
     def attempt(self, *words):
         """Returns the exit status, output and error output of an operator's command."""
@@ -206,6 +209,22 @@ class People(PeopleSite):
         status, explanation, _ = self.attempt("explain", BOB, "db")
         expect(status == 4 and f"intentions allow {BOB} db" in explanation, f"{status}: {explanation}")
 
+    def traces_omit_the_name(self):
+        collectors = [Collector(host.host) for host in (self.door, self.back)]
+        for host in (self.door, self.back):
+            host.add_service_file("traces", 'traces: {to: "http://127.0.0.1:4318", ratio: 1}\n')
+            host.reload()
+
+        def spans_of_both_hosts():
+            with self.direct.open(self.alice.secret, "web") as connection:
+                get(connection, "/traced")
+            spans = [collector.spans() for collector in collectors]
+            return all(spans) and spans
+        client, server = (spans[0] for spans in eventually("spans arrive", spans_of_both_hosts))
+        names = {span.attributes["meshd.source"] for span in (client, server)}
+        names.add(client.resource["service.name"])
+        expect(names == {"person/*"}, names)
+
     def a_name_follows_the_subject(self):
         renamed = {**USERS["alice"], "email": "alice.new@example.com"}
         with self.workstation.network():
@@ -331,6 +350,11 @@ class People(PeopleSite):
     def flows_name_the_person(self):
         eventually("the flow is recorded", lambda: ALICE in self.server.ctl("flows", "--service", "db"),
                    seconds=70)
+
+    def the_traffic_history_has_denials(self):
+        self.expect_denied(self.bob, BOB, "on-loopback")
+        eventually("the denial is reported",
+                   lambda: BOB in self.server.ctl("traffic", "--to", "on-loopback", "--json"), seconds=70)
 
 
 run_steps("people", PeopleSite.HOSTS, People, independent=True)

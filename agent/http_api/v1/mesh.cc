@@ -91,10 +91,11 @@ void answer_explain(std::unique_ptr<Call> call, Explain& explain, std::optional<
   if (question.source.empty() || question.destination.empty()) return call->fail(error(Code::Invalid, "source and destination are required"));
   if (question.method.empty() != question.path.empty()) return call->fail(error(Code::Invalid, "an HTTP request requires both method and path"));
   auto stale = staleness(call->view());
-  const bool hides_login = model::shown_source(call->rights(), question.source, question.destination) != question.source;
-  explain(std::move(question), [stale = std::move(stale), hides_login, owner = std::move(route_owner), answer = answer_with_message(std::move(call))](Result<model::Diagnosis> steps) mutable {
+  // The steps would reveal whether the person is signed in, and their groups.
+  if (model::shown_source(call->rights(), question.source, question.destination) != question.source)
+    return call->fail(error(Code::Denied, "this token cannot see people's names; explain a group or person/* instead"));
+  explain(std::move(question), [stale = std::move(stale), owner = std::move(route_owner), answer = answer_with_message(std::move(call))](Result<model::Diagnosis> steps) mutable {
     if (steps.ok() && owner) keep_route_findings(*owner, steps->findings);
-    if (steps.ok() && hides_login) std::erase_if(steps->findings, [](const model::Finding& step) { return step.check == "caller"; });
     if (steps.ok() && stale) steps->findings.insert(steps->findings.begin(), std::move(*stale));
     answer(std::move(steps));
   });
@@ -139,9 +140,8 @@ void handlers::mesh_connections(std::unique_ptr<Call> call) {
   std::string source = service_named(*call, "source"), destination = service_named(*call, "destination");
   const bool waiting = call->target().flag("waiting");
   const model::Rights reader = call->rights();
-  list(source, std::move(destination), [source, waiting, reader, answer = answer_with_message(std::move(call))](Result<model::LiveConnections> found) mutable {
+  list(source, std::move(destination), waiting, [source, reader, answer = answer_with_message(std::move(call))](Result<model::LiveConnections> found) mutable {
     if (found.ok()) model::hide_people(reader, source, *found);
-    if (found.ok() && waiting) found->total -= std::erase_if(found->connections, [](const model::LiveConnection& one) { return one.waiting == Duration{}; });
     answer(std::move(found));
   });
 }

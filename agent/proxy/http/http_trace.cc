@@ -7,12 +7,16 @@
 
 #include "agent/proxy/http/authorization.h"
 #include "agent/proxy/http/call/http_call.h"
+#include "model/policy/principal.h"
 #include "net/http/grpc_web.h"
 #include "net/rpc/rpc_grpc.h"
 
 namespace mesh::proxy {
 
 namespace {
+
+// A collector would get one service for each person, and has no access control for their names.
+std::string_view traced_source(std::string_view source) { return model::is_person_source(source) ? model::kAnyPerson : source; }
 
 std::uint64_t new_id(Rng& rng) {
   for (;;)
@@ -121,7 +125,7 @@ void HttpTrace::record(SpanKind kind, const End& end, SpanBox& spans) const {
   if (head.failed) span.add("error.type", error_type(end));
   add_place(span, kind, end);
   add_mesh(span, kind, end);
-  spans.put({kind == SpanKind::Client ? end.source : end.destination, span.take()});
+  spans.put({kind == SpanKind::Client ? std::string(traced_source(end.source)) : end.destination, span.take()});
 }
 
 std::string HttpTrace::error_type(const End& end) {
@@ -142,7 +146,7 @@ void HttpTrace::add_place(SpanWriter& span, SpanKind kind, const End& end) {
 
 void HttpTrace::add_mesh(SpanWriter& span, SpanKind kind, const End& end) {
   const HttpCall& call = end.call;
-  span.add("meshd.source", end.source);
+  span.add("meshd.source", traced_source(end.source));
   span.add("meshd.destination", end.destination);
   span.add("meshd.instance", !call.current().instance.empty() || !call.instances().has_chosen() ? call.current().instance : call.instances().endpoint().instance_id);
   span.add("meshd.reason", enum_text(end.report.reason));

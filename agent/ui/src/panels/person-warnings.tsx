@@ -1,9 +1,10 @@
 import { CATALOG, useReplica } from "../api/reads";
 import { Notice } from "../components/layout";
+import { isPerson } from "../format";
 
 /** For a rule that admits a person or group: where they would look like localhost to the application. */
 export function PersonWarnings({ source, destination }: { source: string; destination: string }) {
-  const applies = /^(person|group)\//.test(source) && !!destination;
+  const applies = isPerson(source) && !!destination;
   const { data, error } = useReplica<string[]>(applies && "mesh/person-warnings", CATALOG, { destination });
   if (!applies) return null;
   const warnings = error
