@@ -9,6 +9,7 @@ gateways under concurrent load while three servers change their leader and go do
 
 import collections
 import concurrent.futures
+import hashlib
 import json
 import signal
 import sys
@@ -84,6 +85,13 @@ rules:
     filters: {api_key: partners, openapi: pets}
     services: [{name: web}]
 """
+AUTHORIZER = """
+kind: service-defaults
+name: web
+protocol: http
+envoy_extensions:
+  - {name: builtin/ext-authz, arguments: {config: {http_service: {target: {uri: "localhost:9002"}}}}}
+"""
 Response = collections.namedtuple("Response", "status headers body")
 
 
@@ -148,7 +156,8 @@ class OneGateway(Gateways):
     def steps(self):
         return [self.start, self.keys_and_headers, self.quota, self.rate_limit, self.restart,
                 self.with_intentions, self.operations, self.invalid_requests_use_the_rate,
-                self.invalid_queries, self.permissions]
+                self.invalid_queries, self.keys_are_not_recorded, self.a_grant_bypasses_the_checks,
+                self.permissions]
 
     def start(self):
         self.agent.add_service_file("edge", GATEWAY)
@@ -250,6 +259,47 @@ class OneGateway(Gateways):
     def invalid_queries(self):
         for query, status in (("since=2h", 400), ("api=none", 404), ("provider=none", 404)):
             expect(self.agent.http.call("GET", f"/v1/mesh/api-usage?{query}")[0] == status, query)
+
+    def keys_are_not_recorded(self):
+        key = self.keys["free"]
+        statuses = [get(self.agent, f"/paid/query?api_key={key}").status,
+                    get(self.agent, f"/paid/mistyped?api_key={key}x").status,
+                    get(self.agent, f"/pets/invalid?api_key={key}").status,
+                    get(self.agent, "/paid/wrong", f"X-API-Key: {key}x").status,
+                    self.call("free", "/paid/header").status]
+        expect(statuses == [200, 401, 400, 401, 200], statuses)
+        for path in ("/paid/query", "/paid/mistyped", "/pets/invalid", "/paid/wrong", "/paid/header"):
+            self.agent.daemon.await_log(f"path={path}")
+        wait_until("the record of callers", lambda: "/paid/header" in self.agent.ctl("flows", "--json"), 90)
+        places = {path: json.dumps(self.agent.http.json(path)).encode() for path in
+                  ("/v1/mesh/flows", "/v1/mesh/history", "/v1/config/jwt-provider/partners")}
+        places["the metrics"] = self.agent.http.call("GET", "/metrics")[2]
+        places["the log"] = self.agent.daemon.log_text().encode()
+        snapshot = Path(self.agent.host.path("mesh.snapshot"))
+        self.agent.ctl("snapshot", "save", str(snapshot))
+        places["a snapshot"] = snapshot.read_bytes()
+        expect(hashlib.sha256(key.encode()).hexdigest().encode() in places["a snapshot"], "no hash is stored")
+        leaks = [(name, place) for name, secret in self.keys.items() for place, content in places.items()
+                 if secret.encode() in content]
+        expect(not leaks, f"keys were recorded: {leaks}")
+
+    def a_grant_bypasses_the_checks(self):
+        """The intention requires a key, and the authorizer is down. The route's own key is still required."""
+        def await_outcome(wanted, *headers):
+            def outcome():
+                response = get(self.agent, "/open", *headers)
+                return response.headers.get("x-meshd-reason", response.status)
+            wait_until(f"the outcome {wanted}", lambda: outcome() == wanted, 30, 0.05)
+        key = f"X-API-Key: {self.keys['free']}"
+        self.apply(AUTHORIZER)
+        await_outcome("NO_AUTHORIZER", key)
+        await_outcome("TOKEN_REQUIRED")
+        self.agent.ctl("intentions", "allow", "edge", "web", "--for", "1h", "--why", "test")
+        await_outcome(200)
+        expect(get(self.agent, "/paid").status == 401, "the grant bypasses the gateway's key")
+        self.agent.ctl("intentions", "revoke", "edge", "web")
+        await_outcome("NO_AUTHORIZER", key)
+        self.agent.ctl("config", "delete", "service-defaults", "web")
 
     def permissions(self):
         def put(path, body):

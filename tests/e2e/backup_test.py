@@ -13,7 +13,7 @@ import sys
 import time
 from pathlib import Path
 
-from harness import expect, wait_until
+from harness import expect, run, wait_until
 from hosts import Load, failures_text
 from mesh import MeshHost, Programs, Servers, run_steps
 
@@ -51,8 +51,8 @@ class Backup(Servers):
 
     def steps(self):
         return [self.start_a_cluster_under_load, self.save_a_backup, self.mistakes_change_nothing,
-                self.a_new_cluster_is_isolated, self.restore_on_a_new_address, self.more_hosts_join,
-                self.agents_ignore_the_old_servers,
+                self.a_failed_save_keeps_the_previous_backup, self.a_new_cluster_is_isolated,
+                self.restore_on_a_new_address, self.more_hosts_join, self.agents_ignore_the_old_servers,
                 self.restore_again_after_key_rotation, self.recover_from_a_snapshot_on_a_new_address,
                 self.traffic_never_stopped]
 
@@ -122,6 +122,22 @@ class Backup(Servers):
         self.backup(self.late, "save", error="on a server")
         self.backup(self.old[0], "save", file=self.passphrase, error="is the passphrase file")
         expect(not os.listdir(self.spare.host.path("data")), "a rejected restore left files behind")
+
+    def a_failed_save_keeps_the_previous_backup(self):
+        """The disk has room for one backup, but not for two."""
+        server, disk, previous = self.old[0], self.folder / "disk", self.file.read_bytes()
+        disk.mkdir()
+        run(["mount", "-t", "tmpfs", "-o", f"size={len(previous)}", "tmpfs", str(disk)])
+        try:
+            file = Path(shutil.copy(self.file, disk))
+            self.backup(server, "save", file=file, error="No space left")
+            expect(file.read_bytes() == previous, "the failed save changed the backup")
+            expect(os.listdir(disk) == [file.name], f"files were left behind: {os.listdir(disk)}")
+            run(["mount", "-o", "remount,size=16m", str(disk)])
+            saved = self.backup(server, "save", file=file)
+            expect(self.backup(server, "inspect", file=file) == saved, "the backup was not replaced")
+        finally:
+            run(["umount", str(disk)])
 
     def a_new_cluster_is_isolated(self):
         copy = self.spare

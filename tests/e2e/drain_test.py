@@ -70,6 +70,7 @@ class Drains(Shop):
         shows(ctl(self.a, "drain", "ordres", status=3), "did you mean 'orders'")
         shows(ctl(self.a, "drain", "host-b", status=3), "use --node host-b")
         shows(ctl(self.a, "drain", "orders", "--host", "host-b", "--dry-run"), "nothing was changed")
+        expect(not self.b.http.json("/v1/mesh/drain?service=orders")["Drained"], "the preview drained it")
         ctl(self.a, "undrain", "orders", "--node", "host-b", "--yes")
         ctl(self.a, "drain", "orders", "--node", "host-x", status=3)
         for words in ([], ["", "--node", "host-b"], ["orders", "--node", ""]):

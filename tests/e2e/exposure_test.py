@@ -8,15 +8,18 @@ networks and the mesh itself reach it.
 import json
 import os
 import signal
+import subprocess
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
+from echo_clients import CLIENT  # noqa: E402
 from harness import expect, waiter  # noqa: E402
-from mesh import MeshHost, run_steps  # noqa: E402
+from mesh import ECHO, MeshHost, run_steps  # noqa: E402
 
 MODE = ["--mode", "nftables"] if sys.argv[2:] == ["nftables"] else []
 SIX = {"a": "fd77::11", "b": "fd77::12"}
 PORT, OTHER = 5432, 5433  # of db, and of a program that is no service
+ECHO_PORT = 5434
 
 wait_until = waiter(30)
 
@@ -50,7 +53,8 @@ class Test:
 
     def steps(self):
         return [self.open_by_default, self.count, self.mesh, self.listed_networks, self.who_is_let_in_all_the_same, self.without_the_agent,
-                self.a_typing_error, self.not_by_the_api, self.deregistered, self.open_again, self.declared_without_the_helper]
+                self.a_typing_error, self.not_by_the_api, self.deregistered, self.open_again,
+                self.closing_keeps_open_connections, self.declared_without_the_helper]
 
     def dial(self, host, address, port=PORT):
         return host.run(["python3", "-c", DIAL, address, str(port)])[1].strip()
@@ -155,6 +159,19 @@ class Test:
     def open_again(self):
         self.declare()
         wait_until("the port is open again", lambda: self.from_outside() == {"hello"})
+
+    def closing_keeps_open_connections(self):
+        self.a.host.start(["python3", "-c", ECHO, "0.0.0.0", str(ECHO_PORT)], "echo")
+        wait_until("it listens", lambda: self.a.host.run(["ss", "-Hltn", f"sport = :{ECHO_PORT}"])[1])
+        command = ["python3", "-c", CLIENT, self.a.host.address, str(ECHO_PORT), "stay"]
+        client = self.b.start(command, "held", stdin=subprocess.PIPE).process
+        expect(client.stdout.readline() == b"ping\n", "the client cannot connect")
+        self.a.add_service_file("echo", f"services: [{{name: echo, port: {ECHO_PORT}, exposure: mesh}}]\n")
+        self.a.reload()
+        wait_until("new clients are refused", lambda: "refused" in self.b.run(command[:-1], check=False)[2])
+        expect(client.communicate(b"\n", timeout=60)[0] == b"ping\n", "the open connection ended")
+        self.a.remove_service_file("echo")
+        self.a.reload()
 
     def declared_without_the_helper(self):
         self.a.steer.stop()

@@ -28,6 +28,7 @@ class IntentionDefault:
     def steps(self):
         return [self.open_mesh, self.deny_all_reports_remaining_callers, self.preview,
                 self.deny_every_host, self.set_default, self.allow_every_host, self.rules_that_match_nothing,
+                self.pruning_keeps_a_grant, self.a_restore_keeps_the_default_and_the_ca,
                 self.needs_permission]
 
     def expect_access(self, allowed, user=None):
@@ -48,6 +49,8 @@ class IntentionDefault:
         self.expect_access(True)
         self.expect_access(True, WEB_USER)
         expect(self.a.ctl("intentions", "default") == "allow\n", "the default is not allow")
+        self.snapshot = self.a.host.path("open.snapshot")
+        self.a.ctl("snapshot", "save", self.snapshot)
         return "web and a process that is not a service both reach db"
 
     def deny_all_reports_remaining_callers(self):
@@ -109,6 +112,31 @@ class IntentionDefault:
         expect(self.a.http.call("PUT", "/v1/config", entry)[0] == 400, "the entry was accepted")
         expect(self.a.ctl_json("intentions", "list") == before, "a rejected write changed the rules")
         return error.strip()
+
+    def sources(self):
+        return {rule["SourceName"] for rule in self.a.http.json("/v1/connect/intentions", consistent="")}
+
+    def pruning_keeps_a_grant(self):
+        only_web = "{kind: service-intentions, name: db, sources: [{name: web, action: allow}]}"
+        self.a.ctl("apply", "-f", self.policy_file(only_web), "--prune", "db", "--yes")
+        expect(self.sources() == {"web", "*"}, self.sources())
+        self.expect_access(True)
+        self.a.ctl("intentions", "revoke", "node/*", "db")
+        self.expect_access(False)
+        return "the host's rules are deleted, and only the grant admits it"
+
+    def a_restore_keeps_the_default_and_the_ca(self):
+        def roots():
+            return [(root["ID"], root["State"]) for root in self.a.ctl_json("ca", "status")["Roots"]]
+        self.a.ctl("ca", "rotate")
+        rotated = roots()
+        self.a.ctl("snapshot", "restore", self.snapshot)
+        self.a.ctl("rollout", "--wait")
+        expect(not self.sources(), f"the intentions were not rolled back: {self.sources()}")
+        expect(self.a.ctl("intentions", "default") == "deny\n", "the restore opened the mesh")
+        self.expect_access(False, WEB_USER)
+        expect(len(rotated) == 2 and roots() == rotated, f"the roots changed from {rotated} to {roots()}")
+        return "the snapshot was taken under default allow, and before the rotation"
 
     def needs_permission(self):
         for body in ({}, {"DefaultAction": "audit"}, {"Default": "allow"}):

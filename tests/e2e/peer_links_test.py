@@ -76,10 +76,10 @@ class PeerLinks:
         self.west, self.caller, self.gateway, self.east, self.api, self.north = self.hosts
 
     def steps(self):
-        return [self.three_sites, self.blocked_behind_the_gateway, self.local_gateway_blocked,
-                self.direct_without_a_route, self.rate_limit_of_the_peer, self.critical_import,
-                self.silent_peer, self.servers_stand_in, self.moved_peer, self.deleted_role,
-                self.rebuilt_peer]
+        return [self.three_sites, self.peering_is_not_transitive, self.blocked_behind_the_gateway,
+                self.local_gateway_blocked, self.direct_without_a_route, self.rate_limit_of_the_peer,
+                self.critical_import, self.silent_peer, self.servers_stand_in, self.moved_peer,
+                self.deleted_role, self.rebuilt_peer]
 
     def serve_api(self, host, site):
         folder = Path(host.host.path("www"))
@@ -123,6 +123,20 @@ class PeerLinks:
         eventually("east is ACTIVE", lambda: peering_state(self.caller, "east") == "ACTIVE")
         eventually("DNS returns east", lambda: self.caller.dig("api.query.mesh") == [self.api.host.address])
         eventually("calls go to east", lambda: self.page() == "east")
+
+    def peering_is_not_transitive(self):
+        """West exports everything to north, but that does not include what it imports from east."""
+        def imported():
+            return {(service, row["Node"])
+                    for service in self.north.http.json("/v1/catalog/services", peer="west")
+                    for row in self.north.http.json(f"/v1/catalog/service/{service}", peer="west")}
+        own = {("api", self.west.name), ("web", self.caller.name)}
+        self.west.ctl("peer", "export", "north", "*")
+        eventually("west's own services arrive", lambda: own <= imported())
+        expect(imported() == own, f"north imports {imported()}")
+        for name in ("api.east.mesh", "api.east.west.mesh"):
+            expect(self.north.lacks_address(name), f"{name} resolves in north")
+        self.west.ctl("peer", "unexport", "north", "*")
 
     def probe(self, *texts):
         return await_problem(self.caller, ["explain", "--probe", "web", "peer/east/api"], *texts)

@@ -24,7 +24,8 @@ class Reaping(Servers):
     def steps(self):
         return [self.start_a_cluster, self.reaping_pauses_while_most_hosts_are_down,
                 self.vanished_agents_are_reaped, self.an_ordinary_host_returns_with_its_key,
-                self.revoked_hosts_cannot_return, self.the_dead_server_is_removed]
+                self.revoked_hosts_cannot_return, self.the_dead_server_is_removed,
+                self.an_external_node_remains]
 
     def join(self, host, *flags):
         host.join(self.first.ctl("token", "join", *flags).strip())
@@ -48,6 +49,8 @@ class Reaping(Servers):
         for host in (self.ordinary, self.retired, self.ephemeral):
             host.add_service_file("app", "services: [{name: app, port: 8080}]\n")
             self.join(host, *(["--ephemeral"] if host is self.ephemeral else []))
+        external = {"Node": "appliance", "Address": "10.77.0.200", "Service": {"Service": "printer"}}
+        self.first.http.put("/v1/catalog/register", external)
         wait_until("three instances", lambda: len(self.instances()) == 3, 30, 0.1)
         expect(not self.first.ctl("token", "join", "--server", "--ephemeral", check=False),
                "an ephemeral server token was issued")
@@ -76,6 +79,11 @@ class Reaping(Servers):
     def the_dead_server_is_removed(self):
         wait_until("its removal", lambda: self.third.name not in self.roles(self.first), 60, 0.3)
         self.voters(3, self.first)
+
+    def an_external_node_remains(self):
+        """It has been without an agent for longer than the hosts that were reaped."""
+        nodes = [row["Node"] for row in self.first.http.json("/v1/catalog/service/printer")]
+        expect(nodes == ["appliance"], f"printer is on {nodes}")
 
 
 if __name__ == "__main__":

@@ -25,7 +25,8 @@ class ResponseTimes:
 
     def steps(self):
         return [self.start, self.redis_replies, self.postgresql_replies, self.own_tls_is_not_measured,
-                self.history_separates_the_server_from_the_network, self.stop]
+                self.no_query_or_result_is_stored, self.history_separates_the_server_from_the_network,
+                self.stop]
 
     def start(self):
         self.client.be_first("allow")
@@ -87,6 +88,18 @@ class ResponseTimes:
         eventually("PostgreSQL accepts TLS", lambda: self.sql("SELECT 1", options="sslmode=require") == "1")
         grown = self.growth("db", lambda: self.sql("SELECT 1/0", options="sslmode=require"))
         expect(grown[0] >= 3 and grown[1:] == [0, 0], f"turns, replies and errors: {grown}")
+
+    def no_query_or_result_is_stored(self):
+        before = self.metric("replies_total", "error")
+        expect("hush" in self.redis_cli("hush", check=False), "the error does not quote the command")
+        expect(self.sql("SELECT 'hush'", "SELECT hush", options="sslmode=disable") == "hush", "no result")
+        expect(self.metric("replies_total", "error") == before + 2, "the agent did not read the replies")
+        for host in self.hosts:
+            places = {path: str(host.http.json(f"/v1/mesh/{path}")) for path in ("flows", "traffic/history")}
+            places["the metrics"] = host.http.call("GET", "/metrics")[2].decode()
+            places["the log"] = host.daemon.log_text()
+            leaks = [place for place, content in places.items() if "hush" in content]
+            expect(not leaks, f"{host.name} has a query or result in {leaks}")
 
     def host_figures(self, holds):
         history = self.client.http.json("/v1/mesh/traffic/history", since="10s", destination="db", by="host")

@@ -49,7 +49,8 @@ class Revocation:
 
     def steps(self):
         return [self.mesh, self.caller_certificate, self.application_certificate,
-                self.destination_certificates, self.invalid_requests, self.restart_without_servers]
+                self.destination_certificates, self.invalid_requests,
+                self.a_restore_undoes_no_revocation, self.restart_without_servers]
 
     @staticmethod
     def stored(host, service, field="-serial"):
@@ -78,6 +79,8 @@ class Revocation:
         eventually("site responds", self.http_works)
         listed = self.b.ctl_json("certificates", "list", "--service", "db")["Certificates"]
         expect([row["SerialNumber"] for row in listed] == [self.stored(self.b, "db").lower()], listed)
+        self.snapshot = self.a.host.path("earlier.snapshot")
+        self.a.ctl("snapshot", "save", self.snapshot)
         return "the list has the serial number that openssl reads from the file"
 
     def caller_certificate(self):
@@ -142,6 +145,19 @@ class Revocation:
             error = rejected(host, "certificates", "revoke", serial)
             expect(text in error, error)
         return "malformed, unknown, node certificate, no permission"
+
+    def a_restore_undoes_no_revocation(self):
+        def revoked():
+            listed = self.a.ctl_json("certificates", "list", "--revoked")["Certificates"]
+            return {row["SerialNumber"] for row in listed}
+        self.a.ctl("kv", "put", "later", "1")
+        serials = revoked()
+        self.a.ctl("snapshot", "restore", self.snapshot)
+        self.a.ctl("rollout", "--wait")
+        expect(self.a.http.call("GET", "/v1/kv/later")[0] == 404, "the snapshot was not restored")
+        expect(serials and revoked() == serials, f"of {serials}, only {revoked()} are still revoked")
+        expect(self.native("new").endswith("rejected"), "a revoked certificate is accepted again")
+        return f"the snapshot is older than {len(serials)} revocations"
 
     def restart_without_servers(self):
         self.a.kill()

@@ -92,7 +92,8 @@ class TracedMesh:
     def between_hosts(self):
         self.record(0)
         before = time.time_ns()
-        told = self.ask("api", "a/b?secret=1", traceparent=f"00-{TRACE}-{PARENT}-01", tracestate="congo=t61rcWkgMzE", b3=f"{TRACE}-{PARENT}-1")
+        told = self.ask("api", "a/b?secret=1", traceparent=f"00-{TRACE}-{PARENT}-01", tracestate="congo=t61rcWkgMzE",
+                        b3=f"{TRACE}-{PARENT}-1", x_api_key="secret", user_agent="secret")
         client, server = self.spans(TRACE, 2)
         expect(told["traceparent"] == f"00-{TRACE}-{server.id}-01" and told["tracestate"] == "congo=t61rcWkgMzE", f"{told}")
         expect(told["b3"] == f"{TRACE}-{server.id}-1-{client.id}", f"{told}")
@@ -104,6 +105,7 @@ class TracedMesh:
         expect(server.resource == {"service.name": "api", "host.name": self.b.name}, f"{server}")
         for span in client, server:
             expect(span.name == "GET" and not span.failed, f"{span}")
+            expect("secret" not in repr(span), f"a span has the query or a header: {span}")
             expected = {"http.request.method": "GET", "http.response.status_code": "200", "server.address": "api.mesh", "server.port": "80",
                         "meshd.source": caller, "meshd.destination": "api", "meshd.instance": "api", "meshd.reason": "CONNECTED"}
             expect(expected.items() <= span.attributes.items(), f"{span}")
