@@ -657,7 +657,10 @@ int HandshakeSession::Machine::on_verify(void* self, mbedtls_x509_crt* certifica
     *flags |= machine.flags_above_;
   if (leaf_expired && accepts_expired) {
     const Result<CertificateInfo> leaf = describe_certificate(*certificate);
-    if (leaf.ok() && accepts_expired(*leaf)) *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_EXPIRED | MBEDTLS_X509_BADCERT_NOT_TRUSTED};
+    if (leaf.ok() && accepts_expired(*leaf)) {
+      if ((*flags & MBEDTLS_X509_BADCERT_NOT_TRUSTED) != 0) root.clear();  // the connection depends on the key alone
+      *flags &= ~std::uint32_t{MBEDTLS_X509_BADCERT_EXPIRED | MBEDTLS_X509_BADCERT_NOT_TRUSTED};
+    }
   }
   *flags = machine.judge_certificate(*certificate, *flags);
   // Optional means that a client may show none, but mbedTLS would take a bad one too.

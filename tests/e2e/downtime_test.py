@@ -128,7 +128,8 @@ class Week(Site):
 class Long(Week):
     def steps(self):
         return [self.start_servers, self.start_agent, self.forty_days_with_a_late_server, self.over_a_year,
-                self.off_during_a_rotation, self.expired_root, self.both_roots_expired]
+                self.off_during_a_rotation, self.certificates_of_a_retired_root, self.expired_root,
+                self.both_roots_expired]
 
     def forty_days_with_a_late_server(self):
         self.power_off(40)
@@ -147,6 +148,17 @@ class Long(Week):
     def off_during_a_rotation(self):
         self.servers[0].ctl("ca", "rotate")
         self.return_after(40)
+
+    def certificates_of_a_retired_root(self):
+        """The first leader after a shutdown can retire the root before the other servers have renewed."""
+        for host in self.hosts:
+            eventually(f"{host.name} retires the old root",
+                       lambda at=host: len(at.http.json("/v1/connect/ca/roots")["Roots"]) == 1)
+        self.power_off(0)
+        for host in self.servers:
+            shutil.copyfile(host.host.path("old.crt"), host.host.path("data", "node.crt"))
+        start(*self.hosts)
+        self.await_recovery()
 
     def expired_root(self):
         self.power_off(11 * 365)

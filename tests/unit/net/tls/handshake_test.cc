@@ -194,6 +194,7 @@ TEST_CASE("exceptions for expired certificates are narrow") {
       server.accepts_expired = [key = (pinned ? shown : peers.client)->leaf().key_hash](const CertificateInfo& leaf) { return leaf.key_hash == key; };
       TlsAttempt attempt(loop, pool, client_options(shown, peers.authority.trust), std::move(server));
       REQUIRE(attempt.finish(loop));
+      if (attempt.b != nullptr) EXPECT_EQ(attempt.b->peer_root_key_hash().empty(), &issuer != &peers.authority);
       return attempt.b != nullptr;
     };
     EXPECT(passes(peers.authority, over, true));
