@@ -11,6 +11,7 @@
 #include "agent/http_api/protect/callers.h"
 #include "agent/http_api/protect/service_rules.h"
 #include "model/acl/viewer.h"
+#include "model/policy/ext_authz.h"
 #include "model/policy/rule_source.h"
 #include "model/service/udp_ports.h"
 
@@ -221,6 +222,9 @@ class ProtectPlanner {
 
   // An audit rule admits every caller, which adds no access only while every caller can connect directly.
   [[nodiscard]] std::string reason_not_to_audit() const {
+    const auto* defaults = catalog_.config_entry(model::ConfigKind::ServiceDefaults, request_.service);
+    if (defaults != nullptr && model::ext_authz_of(*defaults) != nullptr)
+      return "it has an external authorizer, whose denials an audit rule overrides";
     for (const std::string& name : hosts_) {
       const auto found = ports_.find(name);
       if (found == ports_.end()) return name + " has not reported its ports";

@@ -211,6 +211,18 @@ TEST_CASE("observing opens no service that is closed, local or not listening") {
   EXPECT_FALSE(site.allows("node/host-2"));
 }
 
+TEST_CASE("observing leaves an external authorizer in force") {
+  Site site(true);
+  const auto entry = from_json<model::ConfigEntry>(parse_json(R"({"Kind": "service-defaults", "Name": "db",
+      "Protocol": "http", "EnvoyExtensions": [{"Name": "builtin/ext-authz", "Arguments": {"Config":
+      {"HttpService": {"Target": {"URI": "127.0.0.1:9191"}}}}}]})")
+                                                       .value());
+  REQUIRE_EQ(site.run(model::ConfigPutCommand{.entry = entry.value()}).code, 0);
+  site.step();
+  EXPECT(site.allows("web"));
+  EXPECT_FALSE(site.state().catalog().intention_between("*", "db")->audit);
+}
+
 TEST_CASE("attempts on a closed port earn no rule") {
   Site site;
   site.record.ports.front().declared = site.record.ports.front().exposure = Exposure::Mesh;
