@@ -190,7 +190,7 @@ void add_acl_capacity_problem(std::vector<model::Problem>& problems, const model
       fmt::format("Set MaxTokenTTL on the auth method {}, or make its clients log out.", most->first)));
 }
 
-void keep_starts(std::vector<model::Problem>& problems, ProblemStarts& starts) {
+void keep_starts(std::span<model::Problem> problems, ProblemStarts& starts) {
   ProblemStarts earlier = std::exchange(starts, {});
   for (model::Problem& problem : problems)
     starts[problem.id] = problem.since = earlier.try_emplace(problem.id, problem.since).first->second;

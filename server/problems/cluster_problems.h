@@ -2,6 +2,8 @@
 // ACL capacity. No I/O; one thread at a time.
 #pragma once
 
+#include <span>
+
 #include "model/acme/status.h"
 #include "model/problems/problem.h"
 #include "model/rpc/protocol.h"
@@ -37,6 +39,6 @@ void add_acl_capacity_problem(std::vector<model::Problem>& problems, const model
 
 // A condition has no start of its own, so each problem keeps the one with which it was first listed.
 using ProblemStarts = std::map<std::string, WallTime>;  // by ID
-void keep_starts(std::vector<model::Problem>& problems, ProblemStarts& starts);
+void keep_starts(std::span<model::Problem> problems, ProblemStarts& starts);
 
 }  // namespace mesh::server

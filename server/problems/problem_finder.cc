@@ -398,9 +398,14 @@ std::vector<model::Problem> ProblemFinder::evaluate(const ProblemInput& input) {
   std::erase_if(state.listed, [&problems](const auto& entry) { return !problems.contains(entry.first); });
   for (auto& [key, problem] : problems) {
     auto& listed = state.listed.try_emplace(key, State::ListedProblem{problem.since, {}}).first->second;
+    const auto named = changes.find(key);
+    // A new server may get the traffic before the change that times the start within its step.
+    if (named != changes.end() && !listed.change &&
+        problem.since <= listed.since + model::kTrafficStep + model::kTrafficReportWindow)
+      listed.since = std::max(listed.since, problem.since);
     problem.since = listed.since;
     listed.has_traffic = problem.has_traffic;
-    if (const auto named = changes.find(key); named != changes.end()) listed.change = named->second;
+    if (named != changes.end()) listed.change = named->second;
   }
   return rank_problems(problems);
 }

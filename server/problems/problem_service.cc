@@ -63,12 +63,13 @@ struct ProblemService::Evaluator {
                              input.now, input.state.members(), hosts.resources};
     recorder.record(input.steps, facts);
     std::vector<model::Problem> problems = finder.evaluate(facts);
+    const std::size_t timed = problems.size();  // the finder keeps their starts
     add_certificate_problems(problems, certificate_states(catalog, input.now), input.now);
     add_acl_capacity_problem(problems, catalog, input.now);
     if (input.leads) join_tokens.add_to(problems, input.state, input.rejected_joins, input.now);
     std::ranges::move(input.problems, std::back_inserter(problems));
     add_cluster_problems(problems, input.servers, input.now);
-    keep_starts(problems, starts);
+    keep_starts(std::span(problems).subspan(timed), starts);
     const bool active = !problems.empty() || !hosts.findings.empty() || finder.has_failing_checks();
     std::string_view gap = traffic_gap;
     if (gap.empty() && (finder.truncated() || hosts.truncated))

@@ -183,6 +183,19 @@ TEST_CASE("problems: a change is blamed only if it fits the symptom") {
   }
 }
 
+TEST_CASE("problems: the start is that of the change, also if the traffic is known first") {
+  Mesh mesh;
+  mesh.change("service-router", "mail", {"mail"});
+  const std::vector<model::ProblemEvent> history = std::exchange(mesh.events, {});
+  const Fault fault = [](Call& call) {
+    if (call.destination == "mail") call.status = 500;
+  };
+  EXPECT(mesh.incident(fault).since < history.at(0).time);
+  mesh.events = history;
+  mesh.step(fault);
+  EXPECT(mesh.problems.at(0).since == history.at(0).time);
+}
+
 TEST_CASE("problems: a bad change right after an outage is blamed, although the errors never paused") {
   Mesh mesh;
   const Fault unrouted = [](Call& call) {
