@@ -24,6 +24,7 @@ OUTPUT_LINES = 60
 POLL_SECONDS = 0.02
 SILENCE_SECONDS = 60
 SANITIZER_SLOWDOWNS = {"address": 1.5, "thread": 3.0}
+OPTIMIZED_SLOWDOWN = 0.4
 
 
 class Results(dict):
@@ -85,7 +86,7 @@ def run_schedule(schedule, build, logs, on_result):
             if signals:
                 sys.exit("interrupted; add --resume to continue")
             pressure = meter.measure()
-            while test := schedule.take([run.test for run in running], pressure):
+            while test := schedule.take([run.test for run in running], pressure, time.monotonic()):
                 running.append(RunningTest(test, build, logs))
             time.sleep(POLL_SECONDS)
             for run in list(running):
@@ -122,7 +123,8 @@ def run_tests(tests, options):
           + (f", {len(earlier)} ran earlier" if earlier else ""))
     options.tally.writelines(f"{verdict}\n" for verdict in earlier.values())
     settings = {option["name"]: option["value"] for option in suite.introspect(build, "intro-buildoptions")}
-    slowdown = SANITIZER_SLOWDOWNS.get(settings.get("b_sanitize", "").partition(",")[0], 1.0)
+    slowdown = SANITIZER_SLOWDOWNS.get(settings.get("b_sanitize", "").partition(",")[0],
+                                       OPTIMIZED_SLOWDOWN if settings.get("optimization") == "2" else 1.0)
     schedule = Schedule(due, read_costs(), len(os.sched_getaffinity(0)), slowdown)
     numbers = itertools.count(1)
 

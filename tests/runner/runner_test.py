@@ -108,6 +108,14 @@ class RunnerTest(unittest.TestCase):
         self.assertIsNone(schedule.take(tests[:1], pressure=0.9))
         self.assertEqual(schedule.take(tests[:1], pressure=0.1), tests[1])
 
+    def test_beside_many_tests_others_start_one_at_a_time(self):
+        tests = [suite.Test(name, [], {}, set(), 1, False, []) for name in "abcde"]
+        schedule = Schedule(tests, {}, cores=1, slowdown=0.1)
+        for number in range(3):
+            self.assertEqual(schedule.take(tests[:number], now=10), tests[number])
+        self.assertIsNone(schedule.take(tests[:3], now=10.4))
+        self.assertEqual(schedule.take(tests[:3], now=10.5), tests[3])
+
     def test_coverage_counts_each_line_of_the_product_once(self):
         counts = {"net/loop/a.h": [1, 0, 0], "build/../net/loop/a.h": [0, 5, 0], "net/b.cc": [0],
                   "tests/c.cc": [1], "/usr/include/d.h": [1]}
