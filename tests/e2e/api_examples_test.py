@@ -25,8 +25,9 @@ REFERENCE = ROOT / "docs/reference"
 PAGES = [REFERENCE / name for name in ("mesh-api.md", "api-usage.md", "peering-api.md")]
 OWN = re.compile(r"\w+ /(metrics|v1/(mesh/.*|spiffe/.*|operator/(replication|reset-time)))"
                  r"|PUT /v1/peering/:name")
-# A binary protocol between `meshctl migrate` and the agent.
-INTERNAL = {"GET /v1/mesh/migration/rows", "PUT /v1/mesh/migration/rows"}
+# Only `meshctl migrate` and `meshctl run` use these.
+INTERNAL = {"GET /v1/mesh/migration/rows", "PUT /v1/mesh/migration/rows",
+            "GET /v1/mesh/run/:service", "POST /v1/mesh/run/:service"}
 CALLBACK = "http://localhost:8550/oidc/callback"
 CONFIGURATION = {
     "library_mode": {"jwt_issuer": "https://mesh.example.com/v1/spiffe"},

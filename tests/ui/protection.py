@@ -92,6 +92,23 @@ def a_denial_marks_the_caller(shop, page):
     page.click("Cancel")
 
 
+def an_incomplete_record_never_shows_no_effect(shop, page):
+    host = shop.hosts[2]
+    host.kill()
+    wait_until("a gap", lambda: host.name in str(
+        shop.api.json("/v1/mesh/flows?service=postgres")["Coverage"]["Gaps"]), 60, 0.2)
+    page.open("intentions?q=postgres")
+    page.click("Edit", row="catalog")
+    page.fill("Description", "affects no recorded call")
+    page.see("The record is incomplete", "Unknown: not all callers could be tested")
+    page.click("Deny")
+    page.see("The record is incomplete", "At least 1 of")
+    page.click("Save")
+    page.click("Done")
+    shop.set_intention("catalog", "postgres", "allow")
+    host.start_daemon("agent")
+
+
 def suggestions_and_http_rules(shop, page):
     page.open("intentions?tab=suggestions&service=payments", "checkout payments All calls")
     page.click("Methods and paths")

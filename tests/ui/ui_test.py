@@ -20,7 +20,8 @@ from harness import Daemon, Http, Steps, expect
 from incident import INCIDENT_STEPS
 from mesh import MeshHost, end, open_port
 from operations import OPERATION_STEPS
-from protection import a_denial_marks_the_caller, protect_and_undo, suggestions_and_http_rules
+from protection import (a_denial_marks_the_caller, an_incomplete_record_never_shows_no_effect,
+                        protect_and_undo, suggestions_and_http_rules)
 from shop import KEYS, running_shop
 from sites import peer
 from views import visit_dialogs, visit_views
@@ -776,7 +777,7 @@ GROUPS = {
                 clear_a_description, simultaneous_acl_edits_and_undo, suggestions_and_http_rules,
                 grants_and_the_default_action, narrow_token, long_and_hidden_keys],
     "incident": [*INCIDENT_STEPS, phone_layout, tabs_share_the_session, *OPERATION_STEPS],
-    "protection": [protect_and_undo, a_denial_marks_the_caller],
+    "protection": [protect_and_undo, a_denial_marks_the_caller, an_incomplete_record_never_shows_no_effect],
     "accessibility": [accessibility],
 }
 
