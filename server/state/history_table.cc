@@ -198,7 +198,8 @@ void record_history(Transaction& tx, const State& before, const std::string& by)
   if (!cluster_supports(tx.catalog().cluster(), model::kHistoryLevel)) return;
   std::vector<HistoryEntry> entries;
   // A login is recorded as its token. Idle people that make room for a new one are not recorded.
-  const bool adds_person = writes_to(tx, model::kTablePrincipals), is_login = adds_person && writes_to(tx, model::kTableAcl);
+  const bool adds_person = writes_to(tx, model::kTablePrincipals) && tx.catalog().cluster()->restored_index != tx.index();
+  const bool is_login = adds_person && writes_to(tx, model::kTableAcl);
   for (const model::RowChange& row : tx.changes()) {
     if (!model::history_part(row.table_id) || entries.size() > kHistoryCommandRowsMax) continue;
     if (row.table_id == model::kTableNodes && is_withdrawal(before.catalog().node(row.key), tx.catalog().node(row.key))) continue;

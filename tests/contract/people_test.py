@@ -218,4 +218,10 @@ with Suite() as suite:
         ctl("two issuers", "people add bob --subject 2", Text("must be one of"), INVALID),
         ctl("", f"people add bob --subject 2 --issuer {other.url}", Text(other.url)),
         ctl("", "people disable s", Text("may not forward")), ctl("", "people list --json", {"Hosts": []}),
+        story("the history has what a restore does to people",
+              ctl("", f"snapshot save {suite.path('people.snapshot')}"),
+              ctl("", "people remove bob"), ctl("", f"people add carol --subject 3 --issuer {other.url}"),
+              ctl("", f"snapshot restore {suite.path('people.snapshot')} --yes"),
+              soon(get("", "mesh/history?kind=person&name=person/carol",
+                       {"Entries": Has({"Name": "person/carol", "After": None})}))),
         older_agent_is_named])
