@@ -15,10 +15,14 @@ namespace {
 
 constexpr std::string_view kSavedScheme = "https://";
 
-// A file's name is its escaped address. Reading it under that address checks its owner. Expired logins count
-// only if there is no other.
-std::set<std::string> saved_https_addresses() {
-  std::set<std::string> addresses, expired;
+struct SavedAddresses {
+  std::set<std::string> all;
+  std::set<std::string> live;  // not known to have expired
+};
+
+// A file's name is its escaped address. Reading it under that address checks its owner.
+SavedAddresses saved_https_addresses() {
+  SavedAddresses addresses;
   const auto folder = saved_login_path("");
   if (!folder.ok()) return addresses;
   std::error_code failure;
@@ -26,17 +30,17 @@ std::set<std::string> saved_https_addresses() {
        file.increment(failure)) {
     const auto address = net::percent_decode(file->path().filename().string());
     if (!address.ok() || !address->starts_with(kSavedScheme) || address->ends_with(".tmp")) continue;
-    if (const auto login = read_saved_login(*address); !login.ok())
-      addresses.insert(*address);
-    else if (*login)
-      (wall_now() < (*login)->expires_at ? addresses : expired).insert(*address);
+    const auto login = read_saved_login(*address);
+    if (login.ok() && !*login) continue;
+    addresses.all.insert(*address);
+    if (!login.ok() || wall_now() < (*login)->expires_at) addresses.live.insert(*address);
   }
-  return addresses.empty() ? expired : addresses;
+  return addresses;
 }
 
 }  // namespace
 
-bool has_https_login() { return !saved_https_addresses().empty(); }
+bool has_https_login() { return !saved_https_addresses().all.empty(); }
 
 std::string given_address(const Invocation& run) {
   return run.flag("address", environment_value("MESHD_HTTP_ADDR"));
@@ -57,11 +61,14 @@ MapOf<std::string> connection_flags(const Invocation& run, const std::string& ag
 
 Status use_saved_address(Invocation& run) {
   if (given_address(run).empty()) {
-    const std::set<std::string> addresses = saved_https_addresses();
+    const SavedAddresses saved = saved_https_addresses();
+    const std::set<std::string>& addresses = saved.live.empty() ? saved.all : saved.live;
     if (addresses.empty()) return {};
     if (addresses.size() > 1)
       return error(Code::Invalid, "you are signed in at several addresses; select one with --address: {}",
                    printable(fmt::to_string(fmt::join(addresses, ", "))));
+    if (saved.all.size() > 1)
+      print_warnings({fmt::format("using {}, because your other logins have expired", *addresses.begin())});
     run.set_flag("address", *addresses.begin());
   }
   const auto url = net::HttpUrl::parse(given_address(run), net::HttpUrl::Schemes::HttpAndHttps);

@@ -161,7 +161,8 @@ class Workstation(PeopleSite):
         expired = {**json.loads(saved.read_text()), "ExpirationTime": "2020-01-01T00:00:00Z"}
         other.write_text(json.dumps(expired))
         os.chown(other, USER, USER)
-        self.alice.ctl("forward", "db", "--", "true")
+        error = self.alice.ctl("forward", "db", "--", "true")[2]
+        expect(f"using {self.address.url}" in error, error)
         other.write_text(saved.read_text())
         self.expect_failure(2, "several addresses", "db")
         other.unlink()
