@@ -171,7 +171,7 @@ agent::ClientIpFact client_ip_fact(const DoctorSources& from, const SteeringServ
   agent::ClientIpFact fact;
   fact.for_people = open_to_people(from);
   fact.people_routed = fact.for_people.empty() || net::has_client_route();
-  fact.fix = steering.uses_helper() ? "run 'systemctl restart meshd-steer'" : "apply the output of 'meshctl kubernetes manifest'";
+  fact.people_fix = steering.uses_helper() ? "run 'systemctl restart meshd-steer'" : "run the service in a pod; the DaemonSet admits people only to pods";
   fact.people_are_local = model::has_loopback_address(from.view.local.node());
   bool needs_route = false;  // meshd-netns adds those in namespaces
   for (const auto& [id, service] : from.view.local.services()) {
@@ -183,7 +183,8 @@ agent::ClientIpFact client_ip_fact(const DoctorSources& from, const SteeringServ
   }
   if (fact.preserving.empty() || net::is_client_table_awaited()) return fact;
   fact.routed = !needs_route || net::has_client_route();
-  fact.fix += steering.uses_helper() ? "; it needs BPF and cgroup v2" : "; the node needs BPF and cgroup v2";
+  fact.fix = steering.uses_helper() ? "run 'systemctl restart meshd-steer'; it needs BPF and cgroup v2"
+                                    : "apply the output of 'meshctl kubernetes manifest'; the node needs BPF and cgroup v2";
   if (net::has_client_table()) return fact;
   if (!steering.uses_helper()) fact.failure = "meshd-netns has not loaded the BPF programs; see its log";
   else fact.failure = steering.helper_runs() ? steering.state().answer.client_failure : "meshd-steer is not running";

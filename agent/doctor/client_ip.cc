@@ -53,9 +53,9 @@ model::Finding of_unrouted_people(const ClientIpFact& host) {
   Place place{kClientIpCheck, people_calling(host.for_people)};
   const std::string cause = "there is no local route for " + net::kUnknownClientV4.to_string();
   if (!host.people_are_local)
-    return fault(std::move(place), "their connections are refused: " + cause, host.fix);
+    return fault(std::move(place), "their connections are refused: " + cause, host.people_fix);
   return warning(std::move(place), "they get whatever the application grants to localhost: " + cause,
-                 host.fix);
+                 host.people_fix);
 }
 
 void add_people_findings(const ClientIpFact& host, const std::set<std::string>& on_device, Findings& out) {

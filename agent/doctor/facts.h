@@ -127,6 +127,7 @@ struct ClientIpFact {
   std::set<std::string> for_people{};  // instances that people may call from the placeholder
   bool people_routed = true;           // it has a route
   bool people_are_local = false;       // without one, they are not refused
+  std::string people_fix{};
 };
 
 // Datagrams for mesh addresses that never reached the agent; zero unless some were dropped recently.
