@@ -8,6 +8,7 @@
 #include "model/names.h"
 #include "model/openapi/uses.h"
 #include "model/plan/open_rules.h"
+#include "model/policy/ext_authz.h"
 #include "model/policy/login_routes.h"
 #include "model/routing/gateway.h"
 
@@ -64,6 +65,14 @@ void warn_of_unmatched_apis(const Catalog& after, std::span<const EntryChange> c
   }
 }
 
+void warn_of_audited_authorizer(const Catalog& catalog, const ConfigEntry& entry,
+                                std::set<std::string>& warnings) {
+  const Intention* rule = ext_authz_of(entry) ? catalog.intention_between(kAnyService, entry.name) : nullptr;
+  if (rule != nullptr && rule->audit)
+    warnings.insert(fmt::format(
+        "the audit rule * -> {} admits requests even if the external authorizer denies them", entry.name));
+}
+
 }  // namespace
 
 std::vector<std::string> route_warnings(const Catalog& after, std::span<const EntryChange> changes) {
@@ -74,6 +83,7 @@ std::vector<std::string> route_warnings(const Catalog& after, std::span<const En
     if (change.kind == PolicyChange::Kind::Deleted) continue;
     const ConfigEntry& entry = change.entry;
     for (std::string& warning : waiting_route_warnings(after, entry)) warnings.insert(std::move(warning));
+    warn_of_audited_authorizer(after, entry, warnings);
     changed.insert(config_name(entry.kind, fold_name(entry.name)));
     if (entry.kind == ConfigKind::ApiGateway) gateways.insert(fold_name(entry.name));
     if (entry.kind != ConfigKind::HttpRoute) continue;

@@ -10,7 +10,8 @@
 namespace mesh::model {
 
 // Routes that wait for a listener or name a missing jwt-provider, and hidden or bypassed rules with Login or
-// APIKey on the gateways that the changes affect. `after` includes the changes.
+// APIKey on the gateways that the changes affect. Also an authorizer that an audit rule overrides. `after`
+// includes the changes.
 [[nodiscard]] std::vector<std::string> route_warnings(const Catalog& after,
                                                       std::span<const EntryChange> changes);
 
