@@ -280,14 +280,14 @@ test('operations_model', find_program('operations/model_test.py'))
 incidents = [needs_bpf, '--', files('incidents/incidents_test.py'), build_root]
 test('e2e_incident', requires, args: [incidents, '--only', 'TCP service without a check'], depends: e2e_programs, suite: 'e2e',
   timeout: 300)
-foreach part : ['1', '2', '3']
-  test('e2e_incidents_' + part, requires, args: [incidents, '--part', part + '/3'], depends: e2e_programs, suite: ['e2e', 'full'],
+foreach part : ['1', '2', '3', '4']
+  test('e2e_incidents_' + part, requires, args: [incidents, '--part', part + '/4'], depends: e2e_programs, suite: ['e2e', 'full'],
     timeout: 1200)
-  test('e2e_wide_incidents_' + part, requires, args: [incidents, '--wide', '--part', part + '/3'], depends: e2e_programs,
+  test('e2e_wide_incidents_' + part, requires, args: [incidents, '--wide', '--part', part + '/4'], depends: e2e_programs,
     suite: ['e2e', 'full'], timeout: 1200, is_parallel: get_option('b_sanitize') == 'none')  # with sanitizers, one wide mesh needs a core
 endforeach
 test('e2e_no_false_alarms', requires, args: [incidents, '--wide', '--healthy-minutes', '3'], depends: e2e_programs, suite: ['e2e', 'full'],
-  timeout: 600, is_parallel: false)
+  timeout: 600, is_parallel: get_option('optimization') == '2')
 
 test('mbedtls_download', find_program('e2e/mbedtls_download_test.py'), suite: 'e2e', timeout: 60)
 

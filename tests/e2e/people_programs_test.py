@@ -39,18 +39,18 @@ class RealClients(PeopleSite):
         self.start()
         self.alice = self.sign_in("alice")
 
-    def run_client(self, service, *command):
+    def run_client(self, service, *command, check=True):
         """One command of the operator, and one of the user."""
         words = ("forward", service, "--", *command)
         expect(self.alice.ctl(*words, check=False)[0] == 4, f"{service} needs no grant")
         self.operator("intentions", "allow", ALICE, service, "--for", "1h", "--why", "test")
-        out = self.alice.ctl(*words, timeout=120)[1]
+        out = self.alice.ctl(*words, check=check, timeout=120)[1]
         self.operator("intentions", "revoke", ALICE, service)
         return out
 
     def refusal_of(self, service, *command):
         """The applications trust localhost by default, and must not take a person for that."""
-        return self.run_client(service, "sh", "-c", '"$@" 2>&1; true', "sh", *command)
+        return self.run_client(service, "sh", "-c", '"$@" 2>&1', "sh", *command, check=False)
 
     def psql(self):
         psql = [find("psql"), "-U", "postgres", "-AtqX", "-w", "-v", "ON_ERROR_STOP=1"]

@@ -91,6 +91,19 @@ def plan(name, letter):
                       for path, calls in paths.items()}}
 
 
+class CalmHost(MeshHost):
+    """Its daemon does not see the machine's pressure, which other tests cause and a problem would blame."""
+
+    def start_daemon(self, verb, through=(), **how):
+        folder = self.host.path("pressure")
+        os.makedirs(folder, exist_ok=True)
+        for name in ("cpu", "memory", "io"):
+            with open(f"{folder}/{name}", "w") as out:
+                out.write("some avg10=0.00 avg60=0.00 avg300=0.00 total=0\n")
+        script = '[ ! -d /proc/pressure ] || mount --bind "$0" /proc/pressure; exec "$@"'
+        super().start_daemon(verb, ["unshare", "--mount", "sh", "-ec", script, folder, *through], **how)
+
+
 class Tiers:
     """Each method that plants a fault also registers its repair."""
 
@@ -100,7 +113,7 @@ class Tiers:
 
     def __init__(self, network, programs):
         self.network, self.programs = network, programs
-        self.hosts = [MeshHost(host, programs) for host in network.hosts]
+        self.hosts = [CalmHost(host, programs) for host in network.hosts]
         self.on = dict(zip(self.letters, self.hosts))
         self.server = self.on["a"]
         self.api = self.server.http
