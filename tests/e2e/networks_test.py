@@ -212,7 +212,8 @@ class SlowReaders(Case):
             expect(all(mib <= before + 24 for before, mib in zip(self.before, now)),
                    f"the agents grew from {self.before} to {self.peak} MiB, and still have {now}")
             return f"{self.before}, then {self.peak}, then {now} MiB"
-        return wait_until("the release of memory", returned, 45, tolerate=Failed)
+        # What the last connections free is returned by the next periodic trim, up to a minute later.
+        return wait_until("the release of memory", returned, 80, tolerate=Failed)
 
 
 class LimitedMemory(Case):
