@@ -106,7 +106,7 @@ void ForwardRelay::abort(End end, const std::string& reason) {
   // A client that resets its connection does not expect its last, unacknowledged message to arrive.
   lost_data_ =
       end == End::Closed ? has_unread_data(static_cast<const net::Stream&>(*client_.stream)) : has_unsent();
-  failed_unnoticed_ = end != End::Closed && has_hung_up(*client_.stream);
+  failed_unnoticed_ = has_hung_up(*client_.stream);
   timer_.stop();
   for (const Side* side : {&client_, &host_})
     if (side->stream != nullptr) side->stream->reset();

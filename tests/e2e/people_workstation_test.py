@@ -52,6 +52,22 @@ for port in {ECHO_PORT, SINK_PORT, QUIET_PORT, DEAF_PORT, WEB_PORT}:
     threading.Thread(target=socketserver.ThreadingTCPServer(("", port), Handler).serve_forever).start()
 print("ready", flush=True)
 """
+# Exits before meshctl has accepted its connections. A child holds them, so that their owner stays known.
+QUEUE = """
+import os, signal, socket, sys
+meshctl, (exited, running) = os.getppid(), os.pipe()
+os.kill(meshctl, signal.SIGSTOP)
+clients = [socket.create_connection(("127.0.0.1", int(sys.argv[1]))) for _ in range(200)]
+for client in clients:
+    client.sendall(b"queued\\n")
+    client.shutdown(socket.SHUT_WR)
+if os.fork() == 0:
+    os.close(running)
+    os.read(exited, 1)
+    os.kill(meshctl, signal.SIGCONT)
+    for client in clients:
+        client.recv(1)
+"""
 # Writes until every buffer on the way is full.
 FILL = """
 import contextlib, socket, sys
@@ -138,9 +154,7 @@ class Workstation(PeopleSite):
         self.application.await_log(hashlib.sha256(bytes(SIZE)).hexdigest())
 
     def queued_connections_outlast_their_command(self):
-        script = ("kill -STOP $PPID; for n in $(seq 200); do echo queued >/dev/tcp/{host}/{port}; done; "
-                  "kill -CONT $PPID")
-        self.alice.ctl("forward", "db:quiet", "--", "bash", "-c", script)
+        self.alice.ctl("forward", "db:quiet", "--", PYTHON, "-c", QUEUE, "{port}")
         eventually("every message arrives", lambda: self.application.log_text().count("queued") == 200)
 
     def a_reset_upload_fails_the_command(self):
