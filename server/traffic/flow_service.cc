@@ -124,7 +124,8 @@ void FlowService::read(Request<model::FlowsRequest>& request, net::RpcReply repl
   if (!ticket.ok()) return reply.finish(ticket.error());
   // A released agent would take a person for a service, and show the name to any token.
   const model::Node* reader = parts_.state().catalog().node(request.caller.node_id);
-  const bool knows_people = reader != nullptr && model::host_supports(*reader, model::kPeopleLevel);
+  const bool knows_people = request.caller.node_id.empty() ||  // this server
+                            (reader != nullptr && model::host_supports(*reader, model::kPeopleLevel));
   auto job = [ledger = ledger_, query = std::move(request.message), knows_people, now = context()] {
     model::FlowsResponse record = ledger->read(query, now);
     if (!knows_people) std::erase_if(record.flows, [](const model::Flow& flow) { return model::is_person_source(flow.source); });
