@@ -157,7 +157,9 @@ class Long(Week):
         self.power_off(0)
         for host in self.servers:
             shutil.copyfile(host.host.path("old.crt"), host.host.path("data", "node.crt"))
-        start(*self.hosts)
+        start(*self.servers)
+        self.await_writes(*self.servers)
+        start(self.agent)
         self.await_recovery()
 
     def expired_root(self):
