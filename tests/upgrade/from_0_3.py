@@ -1,7 +1,7 @@
 """The upgrade from release 0.3, which has command level 4."""
 
 import dataset_0_3
-from echo_clients import rejected
+from echo_clients import eventually, rejected
 from entry_features import EntryFeatures
 from graceful_upgrade import GracefulUpgrade
 from harness import expect
@@ -25,6 +25,7 @@ class From03(GracefulUpgrade):
                 self.upgrade_the_servers,
                 self.servers_cannot_roll_back if self.raises_level else self.servers_can_still_roll_back,
                 self.first_agent, self.drain_with_released_agents, self.mixed_versions,
+                self.released_callers_are_not_measured,
                 PeopleFeatures(self).people_with_released_agents, self.compare_data,
                 *HttpFeatures(self).steps(),
                 self.released_host_joins_and_restarts_offline, self.agents_can_still_roll_back,
@@ -42,6 +43,16 @@ class From03(GracefulUpgrade):
         preview = self.server.ctl_json("drain", "--node", upgraded.name, "--dry-run")
         expect(preview["Instances"], preview)
         return error.strip()
+
+    def released_callers_are_not_measured(self):
+        """Both callers send the same load to a TCP service."""
+        def mean_from(caller):
+            lines = self.server.ctl("traffic", "opaque", "--source", f"node/{caller.name}", "--since", "20s")
+            rows = [line.split() for line in lines.splitlines()]
+            return rows[1][rows[0].index("MEAN")] if len(rows) > 1 else ""
+        eventually("the upgraded caller is measured", lambda: mean_from(self.server).endswith("ms"))
+        eventually("the released caller is not measured", lambda: mean_from(self.agent) == "n/a")
+        return "a TCP service's response time is n/a for a released caller"
 
     def record_histories(self):
         """Steps of 10 s could expire during the test."""
