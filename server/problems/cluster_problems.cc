@@ -112,7 +112,6 @@ void add_cluster_problems(std::vector<model::Problem>& problems, std::span<const
             : fmt::format("Check the disk and the server log on {}.", server.name)));
     problem->actions.push_back(command_action("Check the servers.", "cluster status"));
   }
-  std::ranges::stable_sort(problems, std::greater(), &model::Problem::severity);
 }
 
 std::optional<model::Problem> reap_pause_problem(const ReapPause& pause, WallTime now) {

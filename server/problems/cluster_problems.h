@@ -14,7 +14,7 @@ namespace mesh::server {
 inline constexpr Duration kServerDownAfter = seconds(15);  // longer than a restart takes
 
 // Adds a problem for each server that is down or behind. If its host is down, that problem is extended
-// instead. Then sorts them by severity.
+// instead. The existing problems keep their positions.
 void add_cluster_problems(std::vector<model::Problem>& problems, std::span<const model::ServerStatus> servers,
                           WallTime now);
 

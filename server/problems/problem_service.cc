@@ -70,6 +70,7 @@ struct ProblemService::Evaluator {
     std::ranges::move(input.problems, std::back_inserter(problems));
     add_cluster_problems(problems, input.servers, input.now);
     keep_starts(std::span(problems).subspan(timed), starts);
+    std::ranges::stable_sort(problems, std::greater(), &model::Problem::severity);
     const bool active = !problems.empty() || !hosts.findings.empty() || finder.has_failing_checks();
     std::string_view gap = traffic_gap;
     if (gap.empty() && (finder.truncated() || hosts.truncated))

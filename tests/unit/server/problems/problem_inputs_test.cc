@@ -118,8 +118,8 @@ TEST_CASE("a server that is down is a problem, and critical without failure tole
   const auto merged = problems_with(
       {{.id = "slow", .kind = "slow"}, {.id = "host", .kind = "host", .rule = "agent-down", .node = "b"}});
   REQUIRE_EQ(merged.size(), 2u);
-  EXPECT(merged[0].id == "host");
-  EXPECT(merged[0].severity == model::ProblemSeverity::Critical);
+  EXPECT(merged[1].id == "host");  // the caller tells the finder's problems by their positions
+  EXPECT(merged[1].severity == model::ProblemSeverity::Critical);
   EXPECT_EQ(problems_with({{.rule = "zone", .node = "a", .named_nodes = {"a", "b"}}}).size(), 1u);
 }
 
