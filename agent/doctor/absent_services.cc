@@ -126,7 +126,7 @@ void explain_person(const model::Catalog& catalog, Findings& steps) {
       caller != steps.end())
     steps.insert(caller + 1,
                  ok({"client addresses", "the destination's hosts"},
-                    "need meshd-steer to admit people; run 'meshctl doctor' there to check that"));
+                    "were not checked for meshd-steer, which people need; run 'meshctl doctor' there"));
 }
 
 void explain_missing_instances(const RegistrationFacts& facts, Findings& steps) {
