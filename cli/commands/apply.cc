@@ -114,7 +114,7 @@ class Applying {
     const auto writer = checked.ok() || !present.is_local ? std::nullopt : writable_services(client_, present.entries);
     MESH_TRY(after, writer ? catalog_with(present.catalog, wanted, pruned, &*writer) : std::move(checked));
     MESH_TRY(changes, plan_changes(present.catalog, wanted, pruned, writer ? &*writer : nullptr));
-    const bool no_rules = file.intentions.empty() && file.complete.empty() && prefix.empty();
+    const bool no_rules = file.intentions.empty() && file.complete.empty() && prefix.empty() && std::ranges::none_of(changes, model::has_authorizer);
     MESH_TRY(indexes, is_preview() ? EntryIndexes() : entry_indexes(client_, file.complete));
     MESH_TRY(intentions, no_rules ? std::vector<model::Intention>() : present_intentions(client_));
     MESH_TRY_STATUS(check_plain_allows(file, intentions));
@@ -207,6 +207,7 @@ class Applying {
     const auto others = std::stable_partition(changes.begin(), changes.end(), [](const model::EntryChange& one) { return one.entry.kind == model::ConfigKind::JwtProvider && !is_deletion(one); });
     MESH_TRY_STATUS(write_entries({changes.begin(), others}, after));
     const std::vector<model::Intention> all = laid_over(without_pairs(intentions, omitted), rules);
+    print_warnings(model::audited_authorizer_warnings(changes, all));
     IntentionWriter writer(client_, intentions, std::move(indexes));
     // A destination that loses all its rules keeps them until the routes are rewritten.
     std::set<std::string, model::NameLess> remaining;

@@ -65,15 +65,30 @@ void warn_of_unmatched_apis(const Catalog& after, std::span<const EntryChange> c
   }
 }
 
-void warn_of_audited_authorizer(const Catalog& catalog, const ConfigEntry& entry,
-                                std::set<std::string>& warnings) {
-  const Intention* rule = ext_authz_of(entry) ? catalog.intention_between(kAnyService, entry.name) : nullptr;
-  if (rule != nullptr && rule->audit)
-    warnings.insert(fmt::format(
-        "the audit rule * -> {} admits requests even if the external authorizer denies them", entry.name));
+}  // namespace
+
+bool has_authorizer(const EntryChange& change) {
+  return change.kind != PolicyChange::Kind::Deleted && ext_authz_of(change.entry) != nullptr;
 }
 
-}  // namespace
+std::vector<std::string> audited_authorizer_warnings(std::span<const EntryChange> changes,
+                                                     std::span<const Intention> intentions) {
+  std::vector<std::string> warnings;
+  for (const EntryChange& change : changes) {
+    if (!has_authorizer(change)) continue;
+    const auto names_it = [&](const Intention& rule) {
+      return same_name(rule.destination, change.entry.name);
+    };
+    const bool hides_wildcards = std::ranges::any_of(
+        intentions, [&](const Intention& rule) { return names_it(rule) && rule.source == kAnyService; });
+    for (const Intention& rule : intentions)
+      if (rule.audit && (names_it(rule) || (rule.destination == kAnyService && !hides_wildcards)))
+        warnings.push_back(
+            fmt::format("the audit rule {} -> {} admits requests even if the external authorizer denies them",
+                        rule.source, rule.destination));
+  }
+  return warnings;
+}
 
 std::vector<std::string> route_warnings(const Catalog& after, std::span<const EntryChange> changes) {
   std::set<std::string> warnings;
@@ -83,7 +98,6 @@ std::vector<std::string> route_warnings(const Catalog& after, std::span<const En
     if (change.kind == PolicyChange::Kind::Deleted) continue;
     const ConfigEntry& entry = change.entry;
     for (std::string& warning : waiting_route_warnings(after, entry)) warnings.insert(std::move(warning));
-    warn_of_audited_authorizer(after, entry, warnings);
     changed.insert(config_name(entry.kind, fold_name(entry.name)));
     if (entry.kind == ConfigKind::ApiGateway) gateways.insert(fold_name(entry.name));
     if (entry.kind != ConfigKind::HttpRoute) continue;

@@ -214,7 +214,14 @@ name: api
 envoy_extensions:
   - {name: builtin/ext-authz, arguments: {config: {http_service: {target: {service: {name: authz}}, path_prefix: /check}}}}
 """)
-        self.a.ctl("apply", "-f", entries)
+        self.a.ctl("intentions", "audit", "observed", "api")
+        warning = "the audit rule observed -> api admits requests even if"
+        with open(entries) as text:
+            preview = self.a.http.call("POST", "/v1/mesh/preview", {"Text": text.read()})[2].decode()
+        expect("admits requests even if" in preview, preview)
+        applied = self.a.host.run([self.a.programs.meshctl, "apply", "-f", entries, "--address", self.a.socket])[2]
+        expect(warning in applied, applied)
+        self.a.ctl("intentions", "delete", "observed", "api")
         told = f"not node/{self.a.name} at /check/x"
         wait_until("both ask, and are told no", lambda: all(self.ask("x") == told for _ in range(4)), 20)
         allowed = ("-H", "Authorization: let me in")

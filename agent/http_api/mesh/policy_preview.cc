@@ -314,6 +314,10 @@ class PolicyPreview {
                                       std::bind_front(&PolicyPreview::peerings, this),
                                       std::bind_front(&PolicyPreview::is_imported, this)};
     std::ranges::move(model::route_warnings(after, changes), std::back_inserter(response_.warnings));
+    for (const model::EntryChange& change : changes)
+      if (context_.reader.allows(model::intentions_to(change.entry.name, model::AclAccess::Read)))
+        std::ranges::move(model::audited_authorizer_warnings({&change, 1}, after_),
+                          std::back_inserter(response_.warnings));
     for (const model::EntryChange& change : changes) {
       const model::ConfigEntry& entry = change.entry;
       auto effects = entry_effects(entry, after, record_.flows, lookup);

@@ -6,7 +6,6 @@
 #include "agent/http_api/mesh/intention_batches.h"
 #include "agent/http_api/protect/service_rules.h"
 #include "base/schema/message_json.h"
-#include "model/plan/route_warnings.h"
 #include "model/policy/intention_check.h"
 #include "net/url.h"
 #include "server/rpc/policy_change.h"
@@ -222,13 +221,6 @@ TEST_CASE("observing leaves an external authorizer in force") {
   site.step();
   EXPECT(site.allows("web"));
   EXPECT_FALSE(site.state().catalog().intention_between("*", "db")->audit);
-
-  Site observed(true);
-  observed.step();
-  std::vector<model::EntryChange> changes(1);
-  changes[0].entry = entry.value();
-  EXPECT(model::route_warnings(site.state().catalog(), changes).empty());
-  EXPECT_EQ(model::route_warnings(observed.state().catalog(), changes).size(), 1U);
 }
 
 TEST_CASE("attempts on a closed port earn no rule") {
