@@ -11,7 +11,11 @@
 
 namespace mesh::daemon {
 
-void configure_allocator() { mallopt(M_MXFAST, 0); }
+void configure_allocator() {
+  mallopt(M_MXFAST, 0);
+  mallopt(M_MMAP_THRESHOLD, kArenaTopBytesMax / 2);
+  mallopt(M_TRIM_THRESHOLD, kArenaTopBytesMax);
+}
 
 bool BurstEnd::is_over(std::size_t open, std::size_t bytes) {
   most_ = std::max(most_, open);

@@ -27,12 +27,13 @@ inline constexpr std::size_t kSmallBytes = std::size_t{64} << 20;
 inline constexpr std::size_t kSmallGrowthBytes = std::size_t{1} << 20;
 inline constexpr std::size_t kSmallLooks = 12;
 inline constexpr std::size_t kLargeLooksMax = 16 * kSmallLooks;
+inline constexpr int kArenaTopBytesMax = 2 << 20;
 
-// Turns off glibc's fastbins. Call it before any thread starts.
+// Turns off glibc's fastbins and fixes its thresholds. Call it before any thread starts.
 //
 // Only free() shrinks the top of a thread's arena, and not for a block that goes to a fastbin. malloc_trim() merges such blocks into
 // the top, with all the free memory between them, and then skips it. An idle thread would keep that memory indefinitely.
-// A top below glibc's trim threshold still stays. That is twice the largest block of up to 32 MiB that the process has freed.
+// A top below glibc's trim threshold still stays. By default, freeing one large block raises that to as much as 64 MiB.
 void configure_allocator();
 
 // Whether a burst is over, from periodic samples of the load (in connections) and of the memory.

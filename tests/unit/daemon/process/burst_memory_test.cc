@@ -61,7 +61,9 @@ std::size_t bytes_kept_after_burst() {
 TEST_CASE("a thread's memory returns even if its small blocks are freed last") {
   if (!kRecyclingAvailable) return;  // sanitizers replace the allocator
   configure_allocator();
-  mallopt(M_TRIM_THRESHOLD, 128 << 10);  // the initial value, which earlier tests may have raised
+  auto segment = std::make_unique<std::string>(16 << 20, 'x');  // by default, it raises the thresholds
+  REQUIRE_EQ(segment->find('y'), std::string::npos);
+  segment.reset();
   std::size_t kept = SIZE_MAX;
   REQUIRE(Thread::start("burst", [&kept] { kept = bytes_kept_after_burst(); }).ok());
   EXPECT(kept < std::size_t{4} << 20);
