@@ -77,6 +77,7 @@ def protect_and_undo(shop, page):
     page.find("input", "Continue anyway, even if callers are cut off").click()
     apply_and_finish("Continue", "The protection is undone")
     expect(shop.api.call("GET", WILDCARD)[0] == 404, "the intention remains")
+    page.open("services")  # the service's own page would get a 404 from its next request
     host.remove_service_file("billing")
     host.ctl("reload")
 
