@@ -89,7 +89,13 @@ bool describe_registration(const model::HistoryEntry& entry, model::ProblemEvent
   event.instance = event.name;
   event.summary = fmt::format("Instance {} of {} on {} was {}.", event.instance, event.services.front(),
                               entry.node, event.action->of_instance);
-  return true;
+  auto change = changed_row<model::ServiceInstance>(entry);
+  if (!change) return true;
+  // Closing ports affects neither calls through the mesh nor the host's own checks.
+  auto& [before, after] = *change;
+  std::tie(before.exposure, before.exposure_except, before.modify_index) =
+      std::tie(after.exposure, after.exposure_except, after.modify_index);
+  return before != after;
 }
 
 bool describe_check_change(const model::HistoryEntry& entry, model::ProblemEvent& event) {

@@ -99,6 +99,27 @@ TEST_CASE("a new timeout of a check is a change of its instance") {
   EXPECT(events.back().services == std::vector<std::string>{"web"});
 }
 
+TEST_CASE("closing an instance's ports is no event, but moving them is") {
+  Applier applier;
+  model::InitCommand init = first_init();
+  init.level = 2;
+  applier.run(init);
+  model::RegisterCommand body = registration("n");
+  body.services = {{.id = "web", .name = "web", .port = 80}};
+  const auto changes_after_registering = [&] {
+    REQUIRE_EQ(applier.run(body).code, 0);
+    const auto events = recent_changes(applier.state().catalog(), applier.state().history(), WallTime());
+    return std::ranges::count_if(
+        events, [](const auto& event) { return event.kind == "service" && event.action == "changed"; });
+  };
+  EXPECT_EQ(changes_after_registering(), 0);
+  body.services[0].exposure = model::Exposure::Mesh;
+  body.services[0].exposure_except = {"192.0.2.1"};
+  EXPECT_EQ(changes_after_registering(), 0);
+  body.services[0].port = 81;
+  EXPECT_EQ(changes_after_registering(), 1);
+}
+
 TEST_CASE("a server that is down is a problem, and critical without failure tolerance") {
   std::vector<model::ServerStatus> servers;
   for (const char* name : {"a", "b", "c", "d", "e"})
