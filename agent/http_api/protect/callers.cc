@@ -123,7 +123,8 @@ class CallerPlanner {
     const bool passes_guard = flow.same_host && !is_loopback_only(flow.node);
     const bool excepted = passes_guard || (stored.stage == model::ProtectionStage::Protected &&
                                            is_spared(stored, caller.address));
-    if (ports_closed_ && !excepted && flow.open == 0)
+    const bool gets_exception = !flow.captured && is_spared(in_.wanted, caller.address);
+    if (ports_closed_ && !excepted && !gets_exception && flow.open == 0)
       return with_need(caller, CallerNeed::Nothing,
                        flow.captured
                            ? "now uses the mesh"

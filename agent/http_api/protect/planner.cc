@@ -297,6 +297,10 @@ class ProtectPlanner {
   // Callers that have moved to the mesh depend on its rules, which their direct connections did not.
   void undo() {
     wanted_ = {};
+    for (model::PlannedCaller& caller : plan_.callers) {  // their needs are those of a protection
+      caller.need = CallerNeed::Nothing;
+      caller.advice.clear();
+    }
     ServiceRules::Rules rules = rules_.restored();
     const bool may_lack_callers =
         !plan_.gaps.empty() && !admits_every_service(rules_.compiled(rules), request_.service);
@@ -316,7 +320,7 @@ class ProtectPlanner {
     std::vector<std::string> risks;
     if (const auto denied = mesh_callers_denied_by(caller_inputs(), rules_.compiled(rules)); !denied.empty())
       risks.push_back(
-          fmt::format("the earlier rules would deny {}, whose calls now go through the mesh; allow them, or "
+          fmt::format("the earlier rules would deny {}, whose calls went through the mesh; allow them, or "
                       "end their capture and use --force",
                       name_list({denied.begin(), denied.end()})));
     else if (may_lack_callers && stored_.stage != ProtectionStage::Protected)

@@ -173,6 +173,19 @@ TEST_CASE("the advice for an outside client is a command that opens only this se
          std::string::npos);
 }
 
+TEST_CASE("the advice for an outside client fits the plan") {
+  Site site;
+  site.step();
+  site.record.direct.push_back({.destination = "db", .address = "192.0.2.1", .last_seen = kNow, .count = 1});
+  EXPECT_EQ(site.plan().callers.at(0).need, CallerNeed::Exception);
+  EXPECT_EQ(site.plan({.step = ProtectStep::Undo}).callers.at(0).need, CallerNeed::Nothing);
+
+  site.step({.force = true});
+  site.record.ports.front().exposure = Exposure::Mesh;
+  EXPECT(site.plan().callers.at(0).advice.starts_with("its direct connections are refused"));
+  EXPECT_EQ(site.plan({.except = Lines{"192.0.2.1"}}).callers.at(0).advice, "may still connect directly");
+}
+
 TEST_CASE("a host that has not reported is pending before the observation too") {
   Site site;
   EXPECT_EQ(site.plan().pending, Lines());
