@@ -220,8 +220,8 @@ std::vector<std::string> recorded_direct_warnings(const model::DrainStatus& stat
   }
   if (names.empty()) return {};
   return {
-      "according to the record of callers, these clients recently bypassed the mesh to reach this or another "
-      "instance: " +
+      "according to the record of callers, these clients recently dialed this or another instance "
+      "directly: " +
       join_drain_names({names.begin(), names.end()})};
 }
 
