@@ -2,6 +2,7 @@ cli_parse = static_library('cli_parse', 'parse.cc', cpp_args: cold_args + '-fexc
   include_directories: root, implicit_include_directories: false, dependencies: base)
 cli_lib = static_library('cli',
   'adopt/config_file.cc',
+  'adopt/ending_captures.cc',
   'adopt/peers.cc',
   'adopt/port_choice.cc',
   'adopt/port_speech.cc',

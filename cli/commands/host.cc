@@ -9,6 +9,7 @@
 #include <map>
 
 #include "base/text/shell.h"
+#include "cli/adopt/ending_captures.h"
 #include "cli/commands/commands.h"
 #include "cli/config_files.h"
 #include "cli/fence.h"
@@ -233,6 +234,7 @@ Status leave(Invocation& run) {
   }
   MESH_TRY(client, run.client());
   const JsonValue opened = warn_of_opening_ports(run, *client);
+  warn_of_ending_captures(run);
   MESH_TRY_STATUS(confirm_on_terminal(run, "Deregister this host's services, and delete its keys and state? It needs a new join token to return."));
   auto told = client->call(net::HttpMethod::Put, "/v1/agent/leave");
   const bool offline = !client->answered() && !told.ok() && told.error().code == Code::Unavailable;
@@ -333,7 +335,7 @@ std::vector<Command> host_commands() {
                   "The host's closed ports open, and the command lists them first. Its applications\n"
                   "can no longer reach other hosts' closed ports, so run 'meshctl protect --undo'\n"
                   "beforehand for the services that they call. See docs/hosts.md.",
-       .flags = with_host_flags({{.name = "force", .help = "leave even if the agent is unreachable; the catalog is updated later"}}),
+       .flags = with_capture_flags(with_host_flags({{.name = "force", .help = "leave even if the agent is unreachable; the catalog is updated later"}})),
        .examples = {{"meshctl leave", "deregisters the host, stops its units, removes its keys and state"}},
        .run = leave},
       {.path = "identity reset",

@@ -254,8 +254,9 @@ class AdoptAndCapture:
         preview = [self.b.programs.meshd, "leave", "--dry-run", *self.b.place]
         wait_until("the port is closed", lambda: "7001/tcp" in self.b.host.run(preview)[1])
         self.b.daemon.allow_exit(4)
-        out = self.meshctl(self.b, "leave", "--no-start", *self.b.place)[1]
+        out = self.meshctl(self.b, "leave", "--no-start", *self.b.place, *self.b.steer_place)[1]
         expect("leaving opens these closed ports to all hosts: 7001/tcp (web)\n" in out, out)
+        expect(unit("report") in out and "fail while the host leaves" in out, out)
 
     def steps(self):
         return [self.start, self.allowed_services_widen_in_place, self.a_denied_call_prevents_the_capture,
