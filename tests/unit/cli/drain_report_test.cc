@@ -27,7 +27,7 @@ TEST_CASE("drain report: a preview names the recorded clients that still bypass 
       {.destination = "wiki", .node = "edge", .source = "front", .count = 1, .captured = true}};
   EXPECT(recorded_direct_warnings(drained_wiki(), flows).empty());
   flows.push_back({.destination = "wiki", .address = "10.0.0.4", .count = 1});
-  EXPECT(recorded_direct_warnings(drained_wiki(), flows).at(0).ends_with("instance: 10.0.0.4"));
+  EXPECT(recorded_direct_warnings(drained_wiki(), flows).at(0).ends_with("directly: 10.0.0.4"));
 }
 
 TEST_CASE("drain report: what the agent cannot see is a warning, and fails a strict drain") {
