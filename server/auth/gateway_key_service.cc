@@ -87,8 +87,9 @@ Result<std::string> open_secret(const Ca& ca, const model::ConfigEntry& entry, B
 }
 
 void GatewayKeyService::serve(RpcService& rpc) {
-  rpc.add<model::GatewayKeyRequest>({model::kGatewayKeyPath, Wish::Sign, retry_safe, rpc.leader()}, this,
-                                    &GatewayKeyService::fetch);
+  rpc.add<model::GatewayKeyRequest>(
+      {model::kGatewayKeyPath, {Wish::Sign, Freshness::Current}, retry_safe, rpc.leader()}, this,
+      &GatewayKeyService::fetch);
 }
 
 Result<model::GatewayKeyResponse> GatewayKeyService::fetch(

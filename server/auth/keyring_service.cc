@@ -74,8 +74,9 @@ KeyringService::KeyringService(ServiceParts parts, Duration settle_max)
     : parts_(std::move(parts)), settle_max_(settle_max), timer_(parts_.loop, [this] { look(); }) {}
 
 void KeyringService::serve(RpcService& rpc) {
+  // A follower may have applied the change, and told the caller of it, before the leader has.
   rpc.add<model::GossipKeysRequest>(
-      {model::kGossipKeysPath, Wish::HaveGossipKeys, retry_safe, rpc.leader(), kKeyringMax},
+      {model::kGossipKeysPath, {Wish::HaveGossipKeys, Freshness::Current}, retry_safe, rpc.leader(), kKeyringMax},
       this, &KeyringService::gossip_keys);
   rpc.add<model::KeyringRequest>(
       {model::kKeyringPath, {authorize_keyring, Freshness::Local}, removes_no_key, rpc.leader(), kKeyringMax},

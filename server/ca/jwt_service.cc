@@ -31,8 +31,12 @@ JwtService::~JwtService() { net::wipe(scalar_); }
 void JwtService::serve(RpcService& rpc) {
   rpc.add<model::JwtSignRequest>({model::kJwtSignPath, Wish::Sign, retry_safe, rpc.leader(), kJwtRequestMax},
                                  this, &JwtService::sign);
-  rpc.add<NoMessage>({model::kJwtKeysPath, Wish::ReadCatalog, retry_safe, rpc.leader(), kJwtRequestMax}, this,
-                     &JwtService::keys);
+  rpc.add<NoMessage>({model::kJwtKeysPath,
+                      {Wish::ReadCatalog, Freshness::Current},
+                      retry_safe,
+                      rpc.leader(),
+                      kJwtRequestMax},
+                     this, &JwtService::keys);
 }
 
 Status JwtService::load_key() {

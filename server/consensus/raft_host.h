@@ -137,6 +137,7 @@ class RaftHost {
   void stop(UniqueFunction<void()> on_stopped);
 
   [[nodiscard]] const raft::Core& core() const { return *core_; }
+  [[nodiscard]] net::WorkerPool& log_thread() { return log_thread_; }  // tests stall it, as a slow disk does
   [[nodiscard]] bool is_leader() const { return core_->role() == raft::Role::Leader; }
   [[nodiscard]] bool serves() const { return core_->serves(); }
   // Its state is of long ago: it makes it anew from a long log, or has just come back. Nothing is to be decided or shown by it.

@@ -180,7 +180,7 @@ test('unit_server', unit_server, timeout: 240, priority: 1)
 
 unit_cluster = executable('unit_cluster',
   'server/cluster_faults_test.cc', 'server/cluster_membership_test.cc', 'server/cluster_test.cc', 'server/rpc_service_test.cc', 'server/bootstrap/recover_test.cc',
-  'server/frontend/frontend_test.cc',
+  'server/frontend/frontend_test.cc', 'server/lagging_leader_test.cc',
   'server/peering/import_export_test.cc', 'server/peering/peering_admin_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [server, sim_site, unit_test_dep])
 test('unit_cluster', unit_cluster, timeout: 120, priority: 1)

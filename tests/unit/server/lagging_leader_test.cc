@@ -1,0 +1,38 @@
+// Followers can commit an entry without the leader's disk, and then apply it before the leader does.
+#include <future>
+
+#include "base/text/base64.h"
+#include "model/cluster/gossip_keys.h"
+#include "tests/test.h"
+#include "tests/unit/server/cluster_rig.h"
+
+namespace mesh::server::lagging_leader_test {
+
+TEST_CASE("a host that learns of new gossip keys from a follower gets them from the leader") {
+  ClusterRig rig;
+  rig.grow();
+  REQUIRE_EQ(rig.leader(), 1U);
+  const auto version_at = [&rig](std::uint64_t id) {
+    return rig.server(id).state().catalog().cluster()->gossip_keys;
+  };
+  const std::uint64_t before = version_at(1);
+
+  net::WorkQueue disk(rig.loop.ref(), rig.server(1).host().log_thread());
+  std::promise<void> resume;
+  disk.run([resumed = resume.get_future().share()] { return resumed.wait(), true; }, [](bool) {});
+  model::KeyringRequest install;
+  install.op = model::KeyringOp::Install;
+  install.key = base64_encode(Bytes(model::kGossipKeyBytes, 'n'));
+  const auto installing = rig.start_call(1, model::kKeyringPath, encode(install));
+  REQUIRE(rig.wait([&] { return version_at(2) != before; }));
+  const auto fetching = rig.start_call(1, model::kGossipKeysPath, encode(model::GossipKeysRequest()));
+  REQUIRE(rig.get(1, "after the fetch", model::ReadMode::Stale).ok());
+  REQUIRE_EQ(version_at(1), before);
+  resume.set_value();
+
+  REQUIRE(rig.wait([&] { return fetching.done(); }));
+  const auto response = decode<model::GossipKeysResponse>((*fetching.slot)->value());
+  EXPECT_EQ(model::split_gossip_keys(response->keys).size(), 2U);
+}
+
+}  // namespace mesh::server::lagging_leader_test
