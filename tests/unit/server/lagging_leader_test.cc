@@ -1,6 +1,5 @@
 // Followers can commit an entry without the leader's disk, and then apply it before the leader does.
-#include <future>
-
+#include "base/monitor.h"
 #include "base/text/base64.h"
 #include "model/cluster/gossip_keys.h"
 #include "tests/test.h"
@@ -18,8 +17,14 @@ TEST_CASE("a host that learns of new gossip keys from a follower gets them from 
   const std::uint64_t before = version_at(1);
 
   net::WorkQueue disk(rig.loop.ref(), rig.server(1).host().log_thread());
-  std::promise<void> resume;
-  disk.run([resumed = resume.get_future().share()] { return resumed.wait(), true; }, [](bool) {});
+  const auto resumed = std::make_shared<Monitor<bool>>(false);
+  const auto stall = [resumed, until = rig.loop.now() + 2 * kPatience] {
+    resumed->wait([until](bool done, MonoTime now) {
+      return done || now >= until ? std::nullopt : std::optional(until);
+    });
+    return true;
+  };
+  disk.run(stall, [](bool) {});
   model::KeyringRequest install;
   install.op = model::KeyringOp::Install;
   install.key = base64_encode(Bytes(model::kGossipKeyBytes, 'n'));
@@ -28,7 +33,7 @@ TEST_CASE("a host that learns of new gossip keys from a follower gets them from 
   const auto fetching = rig.start_call(1, model::kGossipKeysPath, encode(model::GossipKeysRequest()));
   REQUIRE(rig.get(1, "after the fetch", model::ReadMode::Stale).ok());
   REQUIRE_EQ(version_at(1), before);
-  resume.set_value();
+  resumed->change([](bool& done) { done = true; });
 
   REQUIRE(rig.wait([&] { return fetching.done(); }));
   const auto response = decode<model::GossipKeysResponse>((*fetching.slot)->value());
