@@ -117,7 +117,7 @@ class Protect:
         preview = self.server.host.run([self.server.programs.meshctl, "drain", "db", "--dry-run",
                                         "--address", self.server.socket])[2]
         expect(f"the agent on {self.web.name} is not running" in preview, preview)
-        expect(f"another instance: {self.monitor.address}" in preview and "first preview" in preview, preview)
+        expect(f"directly: {self.monitor.address}" in preview and "first preview" in preview, preview)
         rules = Path(self.server.host.path("rules.yaml"))
         rules.write_text("{kind: service-intentions, name: db, sources: [{name: web, action: allow}]}")
         tested = self.server.ctl("intentions", "test", str(rules), "--service", "db")
