@@ -110,7 +110,7 @@ def rules():
         soon(get("the host has no port", "mesh/doctor",
                  {"Findings": Has({"Where": "ports.forward", "Level": "error"})})),
         get("", "mesh/explain?source=person/dave&destination=db",
-            {"Findings": Has({"What": Text("need meshd-steer")})}),
+            {"Findings": Has({"What": Text("not checked for meshd-steer")})}),
         prints(["intentions", "audit", GROUP, "db", "--json"], "true\n", Not(Text("no service|no effect"))),
         prints(["intentions", "allow", GROUP, "db", "--for", "1h", "--why", "test"],
                Text("is the group /eng/Data Team of"), Not(Text(NO_HOST))),
