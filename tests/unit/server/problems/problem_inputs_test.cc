@@ -6,15 +6,23 @@
 
 namespace mesh::server::problem_inputs_test {
 
+struct Site : Applier {
+  explicit Site(std::uint32_t level) {
+    model::InitCommand init = first_init();
+    init.level = level;
+    run(init);
+  }
+  std::vector<model::ProblemEvent> events() {
+    return recent_changes(state().catalog(), state().history(), WallTime());
+  }
+};
+
 TEST_CASE("only the latest change of an intention is an undoable event") {
-  Applier applier;
-  model::InitCommand init = first_init();
-  init.level = 2;
-  applier.run(init);
+  Site site(2);
   for (const auto action : {model::IntentionAction::Allow, model::IntentionAction::Deny})
-    applier.run(model::IntentionUpsertCommand{{.source = "web", .destination = "db", .action = action}});
-  const State& state = applier.state();
-  const auto events = recent_changes(state.catalog(), state.history(), WallTime());
+    site.run(model::IntentionUpsertCommand{{.source = "web", .destination = "db", .action = action}});
+  const State& state = site.state();
+  const auto events = site.events();
   REQUIRE_EQ(events.size(), 2u);
   EXPECT_EQ(events[0].summary, "The intention web -> db (allow) was created.");
   EXPECT_EQ(events[1].summary, "The intention web -> db (deny) was changed.");
@@ -22,26 +30,23 @@ TEST_CASE("only the latest change of an intention is an undoable event") {
   EXPECT_EQ(events[0].destination, "db");
   EXPECT(!events[0].undoable);
   EXPECT(events[1].undoable);
-  EXPECT_EQ(events[1].change, applier.index);
+  EXPECT_EQ(events[1].change, site.index);
   EXPECT(recent_changes(state.catalog(), state.history(), state.time() + seconds(1)).empty());
 }
 
 TEST_CASE("a gateway route's event concerns its old and new backends, not a service with its name") {
-  Applier applier;
-  model::InitCommand init = first_init();
-  init.level = model::kCommandLevel;
-  applier.run(init);
-  applier.run(model::ConfigPutCommand{
+  Site site(model::kCommandLevel);
+  site.run(model::ConfigPutCommand{
       .entry = {.kind = model::ConfigKind::ApiGateway,
                 .name = "edge",
                 .listeners = {{.name = "http", .port = 80, .protocol = model::Protocol::Http}}}});
   for (const char* backend : {"web", "shop"}) {
-    applier.run(model::ConfigPutCommand{.entry = {.kind = model::ConfigKind::HttpRoute,
-                                                  .name = "db",
-                                                  .parents = {{.name = "edge"}},
-                                                  .rules = {{.services = {{.name = backend}}}}}});
+    site.run(model::ConfigPutCommand{.entry = {.kind = model::ConfigKind::HttpRoute,
+                                               .name = "db",
+                                               .parents = {{.name = "edge"}},
+                                               .rules = {{.services = {{.name = backend}}}}}});
   }
-  auto events = recent_changes(applier.state().catalog(), applier.state().history(), WallTime());
+  auto events = site.events();
   std::erase_if(events, [](const model::ProblemEvent& event) { return event.kind != "http-route"; });
   REQUIRE_EQ(events.size(), 2U);
   EXPECT(events[0].services == std::vector<std::string>{"web"});
@@ -49,50 +54,41 @@ TEST_CASE("a gateway route's event concerns its old and new backends, not a serv
 }
 
 TEST_CASE("a change of a check's status is an event") {
-  Applier applier;
-  model::InitCommand init = first_init();
-  init.level = 2;
-  applier.run(init);
+  Site site(2);
   model::RegisterCommand body = registration("n");
   body.checks = {{.check_id = "c"}};
-  applier.run(body);
-  applier.run(model::CheckUpdateCommand{"n", "c", model::CheckStatus::Passing, "fine"});
-  const auto events = recent_changes(applier.state().catalog(), applier.state().history(), WallTime());
+  site.run(body);
+  site.run(model::CheckUpdateCommand{"n", "c", model::CheckStatus::Passing, "fine"});
+  const auto events = site.events();
   REQUIRE_EQ(std::ranges::count(events, model::EventKind("check"), &model::ProblemEvent::kind), 1);
   EXPECT_EQ(events.back().summary, "Check c on n changed from critical to passing.");
   EXPECT(events.back().passing);
 }
 
 TEST_CASE("a node's new address is an event, and its other changes are not") {
-  Applier applier;
-  model::InitCommand init = first_init();
-  init.level = 2;
-  applier.run(init);
+  Site site(2);
   model::RegisterCommand body = registration("n");
   int version = 0;
   for (const char* address : {"10.0.0.1", "10.0.0.2", "10.0.0.2"}) {
     body.node.address = address;
     body.node.meta["version"] = std::to_string(++version);
-    applier.run(body);
+    site.run(body);
   }
-  const auto events = recent_changes(applier.state().catalog(), applier.state().history(), WallTime());
+  const auto events = site.events();
   REQUIRE_EQ(std::ranges::count(events, model::EventKind("node"), &model::ProblemEvent::kind), 1);
   EXPECT_EQ(events.back().summary, "Host n changed its address from 10.0.0.1 to 10.0.0.2.");
   EXPECT_EQ(events.back().node, "n");
 }
 
 TEST_CASE("a new timeout of a check is a change of its instance") {
-  Applier applier;
-  model::InitCommand init = first_init();
-  init.level = 2;
-  applier.run(init);
+  Site site(2);
   model::RegisterCommand body = registration("n");
   body.services = {{.id = "web", .name = "web"}};
   for (const int timeout : {2000, 200}) {
     body.checks = {{.check_id = "c", .service_id = "web", .timeout = milliseconds(timeout)}};
-    applier.run(body);
+    site.run(body);
   }
-  const auto events = recent_changes(applier.state().catalog(), applier.state().history(), WallTime());
+  const auto events = site.events();
   REQUIRE(!events.empty());
   EXPECT_EQ(events.back().summary, "The timeout or interval of check c on n was changed.");
   EXPECT_EQ(events.back().name, "n/web");
@@ -100,15 +96,12 @@ TEST_CASE("a new timeout of a check is a change of its instance") {
 }
 
 TEST_CASE("closing an instance's ports is no event, but moving them is") {
-  Applier applier;
-  model::InitCommand init = first_init();
-  init.level = 2;
-  applier.run(init);
+  Site site(2);
   model::RegisterCommand body = registration("n");
   body.services = {{.id = "web", .name = "web", .port = 80}};
   const auto changes_after_registering = [&] {
-    REQUIRE_EQ(applier.run(body).code, 0);
-    const auto events = recent_changes(applier.state().catalog(), applier.state().history(), WallTime());
+    REQUIRE_EQ(site.run(body).code, 0);
+    const auto events = site.events();
     return std::ranges::count_if(
         events, [](const auto& event) { return event.kind == "service" && event.action == "changed"; });
   };
