@@ -20,7 +20,7 @@ StoppedAgent diagnose_stopped_agent(const std::string& data_dir) {
     if (errno == EACCES) return {data_dir + " is not readable by this user", "run 'meshctl doctor' as root"};
     if (exists("server.json")) return {record + " is missing", "restore it from a backup of this host"};
     return {"this host has not joined a mesh",
-            "run " + join + ", or create a new mesh with 'meshctl cluster init'"};
+            "run " + join + ", or create a new mesh with 'meshctl cluster init'", true};
   }
   if (exists("cache/removed"))
     return {"this host was removed from the mesh", "run 'meshctl leave --force', then " + join};

@@ -6,13 +6,24 @@
 #include "cli/output.h"
 
 namespace mesh::cli {
+namespace {
+
+Result<JsonValue> read_captures(Invocation& run) {
+  MESH_TRY(text, run_capture_verb(run, {"capture", "status", "--json"}));
+  return parse_json(text).context("while reading the output of meshd-steer");
+}
+
+}  // namespace
 
 void warn_of_ending_captures(Invocation& run) {
-  const auto text = run_capture_verb(run, {"capture", "status", "--json"});
+  const auto status = read_captures(run);
   run.set_failure_exit(std::nullopt);  // the command continues, and a later failure has its own status
-  if (!text.ok()) return;
-  const auto status = parse_json(*text);
-  if (!status.ok()) return;
+  if (!status.ok()) {
+    if (status.error().code != Code::NotFound)
+      print_warnings({"the calls of captured applications fail while the host leaves; cannot list them: " +
+                      status.error().message});
+    return;
+  }
   std::vector<std::string> targets;
   for (const JsonValue& capture : status->at("Captures").items())
     targets.push_back(printable(capture.string_at("Target")));

@@ -16,6 +16,7 @@
 #include "cli/invocation.h"
 #include "cli/output.h"
 #include "cli/program.h"
+#include "cli/stopped_agent.h"
 #include "model/config/config.h"
 
 namespace mesh::cli {
@@ -238,6 +239,8 @@ Status leave(Invocation& run) {
   MESH_TRY_STATUS(confirm_on_terminal(run, "Deregister this host's services, and delete its keys and state? It needs a new join token to return."));
   auto told = client->call(net::HttpMethod::Put, "/v1/agent/leave");
   const bool offline = !client->answered() && !told.ok() && told.error().code == Code::Unavailable;
+  if (offline && !run.has("force") && diagnose_stopped_agent(local_data_dir(run)).outside_mesh)
+    return error(Code::Unavailable, "this host is not in a mesh: it has already left, or has never joined");
   if (offline && !run.has("force"))
     return error(Code::Unavailable, "{}; use --force to delete this host's state without the agent", told.error().message);
   if (!told.ok() && !offline) return std::move(told).error();

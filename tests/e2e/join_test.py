@@ -84,6 +84,9 @@ class Joining:
         expect(not os.path.exists(self.c.host.path("data", "node.json")), "the state was not deleted")
         expect("/v1/agent/leave" not in other.log_text(), other.log_text())
         other.stop()
+        status, _, error = self.c.host.run([*leave, "--capture-file", self.c.conf_dir], check=False)
+        expect(status == 5 and "it has already left" in error, f"exit status {status}: {error}")
+        expect("captured applications fail while the host leaves; cannot list them" in error, error)
 
     def list_and_revoke(self):
         def listed(*flags):
