@@ -135,6 +135,7 @@ def pairings(rows: list[Row]) -> dict[tuple[Paced, Case], list[Case]]:
         if isinstance(row.load, Paced):
             for rival in row.proxied()[1:]:
                 cases = groups.setdefault((row.load, rival), [row.paths.mesh, rival])
+                expect(cases[0] is row.paths.mesh, f"{row.name} shares {rival.name} with another row")
                 if row.cost.relative and row.paths.direct and row.paths.direct not in cases:
                     cases.append(row.paths.direct)
     return groups

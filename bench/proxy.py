@@ -16,13 +16,14 @@ from simultaneous import Paced
 
 def http1_rows(build: str, a: Any, b: Any) -> list[Row]:
     hop = Hop(a.host, b.host, 8080)
-    direct, floor = Case("Direct", b.host.address, hop.port, client=a.host), relay_pair(hop, build)
+    direct = Case("Direct", b.host.address, hop.port, client=a.host)
     busy, single = http1(build, get("/small"), 64, 0.25), http1(build, get("/small"), 1, 0.15)
     light = Paced(build, get("/small"), connections=1, rate=200, seconds=0.25)
     moderate = Paced(build, get("/small"), connections=4, rate=1000, seconds=0.25)
     rows = []
-    for name, paths in (("TCP", Paths(through(a, b, "opaque"), tcp_peers(hop), direct, floor)),
-                        ("HTTP/1.1", Paths(through(a, b), http1_peers(hop), direct, floor))):
+    for name, mesh, peers in (("TCP", through(a, b, "opaque"), tcp_peers(hop)),
+                              ("HTTP/1.1", through(a, b), http1_peers(hop))):
+        paths = Paths(mesh, peers, direct, relay_pair(hop, build))
         rows += rows_of(f"{name}, 64 connections", paths, busy, CPU, P99)
         rows += rows_of(f"{name}, 1 connection", paths, single, ADDED_P50, P99)
         rows += rows_of(f"{name}, 1,000 requests/s", paths, moderate, CPU)
