@@ -6,7 +6,7 @@ namespace mesh::net {
 namespace {
 
 // Calls per round, by priority. No queue starves, because any member can send calls of high priority.
-constexpr std::array<std::size_t, 3> kBridgeTurns = {16, 8, 1};
+constexpr std::array<std::size_t, 4> kBridgeTurns = {16, 8, 8, 1};
 constexpr std::size_t kBridgeBytesPerCall = std::size_t{16} << 10;
 
 Error bridge_overloaded() { return error(Code::Overloaded, "this server is overloaded; retry later"); }
@@ -102,7 +102,10 @@ class RpcBridge::Stream final : public Exchange, private RpcStreamObserver {
 };
 
 RpcBridge::RpcBridge(Loop& front, LoopRef back, const LocalRpcListener& target, RpcBridgeLimits limits)
-    : loop_(front), back_(std::move(back)), target_(target), limits_(limits) {}
+    : loop_(front), back_(std::move(back)), target_(target), limits_(limits) {
+  queue_of(RpcPriority::Paced).started_max = limits.paced_started;
+  queue_of(RpcPriority::Low).started_max = limits.low_priority_started;
+}
 
 RpcBridge::~RpcBridge() = default;
 
@@ -119,7 +122,7 @@ void RpcBridge::serve(RpcServer& server, RpcMethod method, RpcServer::Shape shap
 }
 
 void RpcBridge::enqueue(std::unique_ptr<Exchange> exchange) {
-  Queue& queue = queues_.at(static_cast<std::size_t>(exchange->priority));
+  Queue& queue = queue_of(exchange->priority);
   const std::size_t bytes = exchange->request.body.size();
   if (queue.waiting.size() >= limits_.queued_calls || queue.bytes + bytes > limits_.queued_bytes)
     return exchange->fail(bridge_overloaded());
@@ -133,12 +136,15 @@ bool RpcBridge::is_late(const Exchange& exchange) const {
   return exchange.priority == RpcPriority::Low && loop_.now() - exchange.since > limits_.low_priority_wait;
 }
 
+RpcBridge::Queue& RpcBridge::queue_of(RpcPriority priority) {
+  return queues_.at(static_cast<std::size_t>(priority));
+}
+
 RpcBridge::Queue* RpcBridge::next_queue() {
   for (int round = 0; round < 2; ++round) {
     for (Queue& queue : queues_) {
       if (queue.waiting.empty() || queue.turns == 0) continue;
-      const bool is_capped = &queue == &queues_.back() && low_started_ >= limits_.low_priority_started;
-      if (is_capped && !is_late(*queue.waiting.front())) continue;
+      if (queue.started >= queue.started_max && !is_late(*queue.waiting.front())) continue;
       --queue.turns;
       return &queue;
     }
@@ -159,7 +165,7 @@ void RpcBridge::pump() {
     }
     const std::size_t bytes = next.request.body.size();
     queue->bytes -= bytes;
-    low_started_ += next.priority == RpcPriority::Low ? 1 : 0;
+    ++queue->started;
     started_.splice(started_.end(), queue->waiting, next.position);
     next.channel = target_.connect(loop_, std::move(next.request.peer));
     next.start(*next.channel);
@@ -183,13 +189,12 @@ void RpcBridge::charge(std::size_t request_bytes) {
 }
 
 void RpcBridge::remove(Exchange& exchange) {
+  Queue& queue = queue_of(exchange.priority);
   if (exchange.channel != nullptr) {
-    if (exchange.priority == RpcPriority::Low && low_started_-- == limits_.low_priority_started)
-      loop_.defer(callbacks_.bind([this] { pump(); }));
+    if (queue.started-- == queue.started_max) loop_.defer(callbacks_.bind([this] { pump(); }));
     started_.erase(exchange.position);
     return;
   }
-  Queue& queue = queues_.at(static_cast<std::size_t>(exchange.priority));
   queue.bytes -= exchange.request.body.size();
   queue.waiting.erase(exchange.position);
 }

@@ -13,13 +13,15 @@
 
 namespace mesh::net {
 
-enum class RpcPriority : std::uint8_t { High, Normal, Low };
+// Paced is for a call that all clients make at the same moment, and that is answered at once.
+enum class RpcPriority : std::uint8_t { High, Normal, Paced, Low };
 
 struct RpcBridgeLimits {
   std::size_t queued_calls = 32'768;                 // of each priority
   std::size_t queued_bytes = std::size_t{64} << 20;  // of each priority
   Duration low_priority_wait = seconds(1);
   std::size_t low_priority_started = 128;  // and unanswered, so that a slow leader gets fewer of them
+  std::size_t paced_started = 64;          // likewise
   std::size_t window =
       64;  // calls that the other loop has not dispatched yet; a large call counts as several
 };
@@ -44,12 +46,15 @@ class RpcBridge {
   struct Queue {
     Exchanges waiting;
     std::size_t bytes = 0;
-    std::size_t turns = 0;  // left in this round
+    std::size_t turns = 0;    // left in this round
+    std::size_t started = 0;  // and unanswered
+    std::size_t started_max = SIZE_MAX;
   };
 
   void enqueue(std::unique_ptr<Exchange> exchange);
   void pump();
   [[nodiscard]] bool is_late(const Exchange& exchange) const;
+  [[nodiscard]] Queue& queue_of(RpcPriority priority);
   [[nodiscard]] Queue* next_queue();
   void charge(std::size_t request_bytes);
   void remove(Exchange& exchange);
@@ -58,9 +63,8 @@ class RpcBridge {
   LoopRef back_;
   const LocalRpcListener& target_;
   RpcBridgeLimits limits_;
-  std::array<Queue, 3> queues_;  // by priority
+  std::array<Queue, 4> queues_;  // by priority
   Exchanges started_;
-  std::size_t low_started_ = 0;
   std::size_t undispatched_ = 0;
   std::size_t unconfirmed_ = 0;  // of those, the ones that no confirmation will cover
   CallbackScope callbacks_;

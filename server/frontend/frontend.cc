@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "model/policy/rollout.h"
 #include "model/problems/problem_list.h"
 #include "model/telemetry/flow.h"
 #include "model/telemetry/traffic_history.h"
@@ -22,6 +23,7 @@ constexpr std::array kLowPriorityPaths = {model::kTrafficReportPath, model::kFlo
 
 net::RpcPriority priority_of_method(std::string_view path) {
   if (std::ranges::count(kHighPriorityPaths, path) != 0) return net::RpcPriority::High;
+  if (path == model::kRolloutReportPath) return net::RpcPriority::Paced;
   return std::ranges::count(kLowPriorityPaths, path) != 0 ? net::RpcPriority::Low : net::RpcPriority::Normal;
 }
 

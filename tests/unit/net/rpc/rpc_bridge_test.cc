@@ -119,13 +119,20 @@ TEST_CASE("rpc bridge: only calls of low priority are shed for their age") {
   EXPECT_EQ(rig.dispatched, std::vector(10, kNormal.path));
 }
 
-TEST_CASE("rpc bridge: unanswered calls of low priority hold back only their own kind") {
-  Bridged rig({.low_priority_wait = kTestPatience, .low_priority_started = 3});
+TEST_CASE("rpc bridge: unanswered paced or low-priority calls hold back only their own kind") {
+  RpcPriority priority = RpcPriority::Low;
+  RpcBridgeLimits limits{.low_priority_wait = kTestPatience, .low_priority_started = 3};
+  SUBCASE("low") {}
+  SUBCASE("paced, which are never shed") {
+    priority = RpcPriority::Paced;
+    limits = {.low_priority_wait = Duration::zero(), .paced_started = 3};
+  }
+  Bridged rig(limits);
   std::deque<RpcReply> held;
   constexpr RpcMethod kSlow{"/test.Service/Slow"};
   rig.handlers.handle(kSlow,
                       [&held](RpcRequest /*request*/, RpcReply reply) { held.push_back(std::move(reply)); });
-  rig.bridge.serve(rig.front, kSlow, RpcServer::Shape::Unary, RpcPriority::Low);
+  rig.bridge.serve(rig.front, kSlow, RpcServer::Shape::Unary, priority);
   rig.call(kSlow, 5);
   rig.call(kNormal, 1);
   REQUIRE(rig.run_both([&] { return rig.answers.back().done(); }));
