@@ -30,19 +30,23 @@ EventSource event_source(const model::HistoryEntry& entry) {
   return policy || model::is_config_table(entry.table_id) ? EventSource::Policy : EventSource::None;
 }
 
-std::vector<model::HistoryEntry> newest_history(const HistoryTable& history, EventSource source,
-                                                WallTime since) {
-  const auto part = source == EventSource::Policy ? model::HistoryPart::Policy : model::HistoryPart::Catalog;
-  const Bytes prefix = model::history_key(part);
+using NewestEntries = std::map<EventSource, std::deque<std::reference_wrapper<const model::HistoryEntry>>>;
+
+NewestEntries newest_history(const HistoryTable& history, WallTime since) {
   const auto& rows = history.rows().rows();
-  std::deque<std::reference_wrapper<const model::HistoryEntry>> newest;
-  for (auto row = rows.lower_bound(model::history_key(part, since, 0, 0));
-       row != rows.end() && row->first.starts_with(prefix); ++row) {
-    const model::HistoryEntry& entry = *row->second.value;
-    if (event_source(entry) == source && entry.time >= since) newest.emplace_back(entry);
-    if (newest.size() > kProblemEventsMax) newest.pop_front();
+  NewestEntries newest;
+  for (const auto part : {model::HistoryPart::Policy, model::HistoryPart::Catalog}) {
+    const auto end = rows.lower_bound(model::history_key(part, WallTime::max(), 0, 0));
+    for (auto row = rows.lower_bound(model::history_key(part, since, 0, 0)); row != end; ++row) {
+      const model::HistoryEntry& entry = *row->second.value;
+      const EventSource source = event_source(entry);
+      if (source == EventSource::None || entry.time < since) continue;
+      auto& entries = newest[source];
+      entries.emplace_back(entry);
+      if (entries.size() > kProblemEventsMax) entries.pop_front();
+    }
   }
-  return {newest.begin(), newest.end()};
+  return newest;
 }
 
 // The describe functions complete an event. They return false for a change that cannot affect traffic.
@@ -158,9 +162,8 @@ bool undo_would_succeed(const model::Catalog& catalog, std::span<const model::Hi
 std::vector<model::ProblemEvent> recent_changes(const model::Catalog& catalog, const HistoryTable& history,
                                                 WallTime since) {
   std::vector<model::ProblemEvent> events;
-  for (const EventSource source :
-       {EventSource::Policy, EventSource::Registration, EventSource::Check, EventSource::Address}) {
-    const std::vector<model::HistoryEntry> entries = newest_history(history, source, since);
+  for (const auto& [source, newest] : newest_history(history, since)) {
+    const std::vector<model::HistoryEntry> entries(newest.begin(), newest.end());
     for (const model::HistoryEntry& entry : entries) {
       std::optional<model::ProblemEvent> event = event_of_change(entry);
       if (!event) continue;
