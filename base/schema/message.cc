@@ -66,7 +66,8 @@ void put_field(Bytes& out, const FieldRow& row, const void* member) {
   if (is_empty_field(row, member)) return;
   if (row.shape == FieldShape::Map) return put_map(out, row, member);
   if (row.shape == FieldShape::List && is_number(row.kind)) return put_packed(out, row, member);
-  each_element(row, member, [&](std::string_view, const void* element) { put_tagged(out, row.number, row, element); });
+  each_element(row, member,
+               [&](std::string_view, const void* element) { put_tagged(out, row.number, row, element); });
 }
 
 // One decoding: the limits are shared by all nested messages.
@@ -75,7 +76,8 @@ class Decoder {
   explicit Decoder(const DecodeLimits& limits) : memory_left_(limits.memory_max) {}
 
   Status message(ByteView in, const MessageTable& table, void* message, int depth) {
-    if (depth > kMessageDepthMax) return error(Code::Corrupt, "messages nested over {} deep", kMessageDepthMax);
+    if (depth > kMessageDepthMax)
+      return error(Code::Corrupt, "messages nested over {} deep", kMessageDepthMax);
     WireReader wire(in);
     std::uint32_t number = 0;
     WireType type{};
@@ -108,7 +110,8 @@ class Decoder {
   Status packed(WireReader& wire, const FieldRow& row, void* list) {
     const ByteView body = wire.bytes();
     WireReader numbers(body);
-    if (row.container == message_detail::ShapeOf<Counts>::kOps) reserve_counts(*static_cast<Counts*>(list), body);
+    if (row.container == message_detail::ShapeOf<Counts>::kOps)
+      MESH_TRY_STATUS(read_counts(*static_cast<Counts*>(list), body, numbers));
     while (!numbers.done()) {
       MESH_TRY(element, add(row, list, {}));
       MESH_TRY_STATUS(value(numbers, row, element, 0));
@@ -117,14 +120,19 @@ class Decoder {
     return numbers.status();
   }
 
-  // Traffic reports consist of such lists, and growing them took most of their decoding time.
-  void reserve_counts(Counts& counts, ByteView varints) const {
+  // Traffic reports consist of such lists, so they bypass the generic access to elements.
+  Status read_counts(Counts& counts, ByteView varints, WireReader& numbers) {
     const auto is_last_byte = [](char byte) { return static_cast<unsigned char>(byte) < 0x80; };
     const auto count = static_cast<std::size_t>(std::ranges::count_if(varints, is_last_byte));
-    if (counts.empty()) counts.reserve(std::min(count, memory_left_ / sizeof(std::uint64_t)));
+    if (count > memory_left_ / sizeof(std::uint64_t)) return over_memory();
+    memory_left_ -= count * sizeof(std::uint64_t);
+    if (counts.empty()) counts.reserve(count);
+    while (!numbers.done()) counts.push_back(numbers.varint());
+    return {};
   }
 
-  // A map's entry is a message of its own with key = 1 and value = 2, each of which may be absent or come twice.
+  // A map's entry is a message of its own with key = 1 and value = 2, each of which may be absent or come
+  // twice.
   Status map_entry(WireReader& wire, const FieldRow& row, WireType type, void* map, int depth) {
     if (type != WireType::Length) return error(Code::Corrupt, "wire type {}", static_cast<int>(type));
     const ByteView body = wire.bytes();
@@ -215,7 +223,8 @@ const FieldRow* MessageTable::find(std::uint32_t number) const {
 }
 
 void encode_message(Bytes& out, const MessageTable& table, const void* message) {
-  // A text that begins to grow would move several times: it is made in a buffer of the thread and copied once.
+  // A text that begins to grow would move several times: it is made in a buffer of the thread and copied
+  // once.
   thread_local Bytes scratch;
   const bool grows = out.capacity() == Bytes().capacity();
   if (grows) {
@@ -225,13 +234,16 @@ void encode_message(Bytes& out, const MessageTable& table, const void* message) 
   Bytes& to = grows ? scratch : out;
   for (const FieldRow& row : table.rows) put_field(to, row, row.in(message));
   if (!grows) return;
-  if (scratch.capacity() > kScratchBytesKept) out = std::exchange(scratch, {});
-  else out.assign(scratch);
+  if (scratch.capacity() > kScratchBytesKept)
+    out = std::exchange(scratch, {});
+  else
+    out.assign(scratch);
 }
 
 Status decode_message(ByteView in, const MessageTable& table, void* message, const DecodeLimits& limits) {
   if (in.size() > limits.size_max) {
-    return error(Code::Invalid, "{} of {} bytes is over the limit of {}", table.name, in.size(), limits.size_max);
+    return error(Code::Invalid, "{} of {} bytes is over the limit of {}", table.name, in.size(),
+                 limits.size_max);
   }
   return Decoder(limits).message(in, table, message, 1);
 }

@@ -44,7 +44,7 @@ model::TrafficReportResponse next_traffic_report(std::string_view node_id, Durat
   return {model::traffic_step_start(earliest - offset) + model::kTrafficStep + offset - now, hold};
 }
 
-Status TrafficIntake::add(const Arrival& arrival, model::TrafficReport report) {
+Status TrafficIntake::add(const Arrival& arrival, model::TrafficReport& report) {
   if (report.pairs.size() > model::kTrafficReportPairsMax)
     return error(Code::Invalid, "too many pairs in one report ({}, limit {})", report.pairs.size(),
                  model::kTrafficReportPairsMax);

@@ -41,8 +41,8 @@ class TrafficIntake {
   // Ignores the counts that were collected before `start`.
   explicit TrafficIntake(MonoTime start) { filter_.start_at(start); }
 
-  // Errors: Invalid.
-  [[nodiscard]] Status add(const Arrival& arrival, model::TrafficReport report);
+  // Removes the invalid parts from `report`. Errors: Invalid.
+  [[nodiscard]] Status add(const Arrival& arrival, model::TrafficReport& report);
   // Returns everything that was added since the previous call.
   [[nodiscard]] model::TrafficStep close(const Closing& closing);
 

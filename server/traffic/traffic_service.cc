@@ -35,10 +35,7 @@ TrafficService::TrafficService(ServiceParts parts, std::string folder)
     store->open();
     return true;
   };
-  disk_.run(std::move(job), [this](bool) {
-    const WallTime now = parts_.clock.now();
-    replay(now - kTrafficReplayPeriod, now);
-  });
+  disk_.run(std::move(job), [this](bool) { on_role(); });
 }
 
 // Members may read all of this data, so the viewer in a request only narrows the response.
@@ -99,6 +96,11 @@ void TrafficService::on_role() {
   const std::pair<std::uint64_t, raft::ServerId> leadership(parts_.host.core().term().value(),
                                                             parts_.host.core().leader());
   const bool leads = parts_.host.is_leader();
+  // The replay takes seconds of CPU time in a large cluster, which would delay the first election.
+  if (leadership.second != raft::kNoServer && !std::exchange(replay_started_, true)) {
+    const WallTime now = parts_.clock.now();
+    replay(now - kTrafficReplayPeriod, now);
+  }
   if (std::exchange(leadership_, leadership) == leadership && leads == (intake_ != nullptr)) return;
   intake_.reset();
   shed_.clear();
@@ -159,9 +161,11 @@ void TrafficService::report(Request<EncodedReport<model::TrafficReport>>& reques
       .next_due = due};
   if (caller.member != nullptr)
     arrival.member = parts_.state().members().share(caller.member->node_id.text());
-  auto job = [intake = intake_, from = std::move(arrival), encoded = std::move(request.message)]() -> Status {
+  auto job = [intake = intake_, reader = reader_, from = std::move(arrival),
+              encoded = std::move(request.message)]() -> Status {
+    if (model::TrafficReport* traffic = reader->read(encoded.body)) return intake->add(from, *traffic);
     MESH_TRY(traffic, encoded.decoded());
-    return intake->add(from, std::move(traffic));
+    return intake->add(from, traffic);
   };
   cpu_.submit(std::move(*ticket), std::move(job),
               [this, due, hold = schedule.hold, done = std::move(reply)](const Status& added) mutable {

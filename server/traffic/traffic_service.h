@@ -6,6 +6,7 @@
 
 #include "model/problems/probe_permits.h"
 #include "model/problems/problem_list.h"
+#include "model/telemetry/traffic_report_reader.h"
 #include "net/loop/timer.h"
 #include "net/loop/work_queue.h"
 #include "server/rpc/service_parts.h"
@@ -72,12 +73,15 @@ class TrafficService final : public Service {
   std::vector<UniqueFunction<void(model::TrafficStepPtr)>> subscribers_;
   UniqueFunction<bool(WallTime)> covered_;
   std::shared_ptr<TrafficStore> store_;
-  bool replaying_ = true;
+  bool replay_started_ = false;
+  bool replaying_ = true;  // until it has ended
   PacedStep paced_{};
   std::pair<std::uint64_t, raft::ServerId> leadership_{};  // the term and its leader
 
   std::shared_ptr<TrafficIntake>
       intake_;  // null unless this server is the leader; used by the jobs of `cpu_`
+  std::shared_ptr<model::TrafficReportReader> reader_ =
+      std::make_shared<model::TrafficReportReader>();  // used by the same jobs
   WallTime open_start_{};
   MonoTime close_at_{};
   Duration hold_range_{};  // for the reports that are scheduled during the open step

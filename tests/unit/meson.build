@@ -124,6 +124,7 @@ unit_model = executable('unit_model',
   'model/plan/record_previews_test.cc', 'model/plan/previewed_people_test.cc',
   'model/telemetry/path_template_test.cc',
   'model/telemetry/flow_verdict_test.cc',
+  'model/telemetry/traffic_report_reader_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [model, cli, unit_test_dep])
 test('unit_model', unit_model, timeout: 120)
 

@@ -81,8 +81,10 @@ TEST_CASE("traffic intake: an agent reports only the pairs of its own services")
   member->name = "a";
   member->services = {"web"};
   TrafficIntake intake({});
-  for (const char* source : {"web", "jobs"})
-    REQUIRE(intake.add({"a", member, true, false, Leader::at(1)}, calls(source, "api")).ok());
+  for (const char* source : {"web", "jobs"}) {
+    model::TrafficReport report = calls(source, "api");
+    REQUIRE(intake.add({"a", member, true, false, Leader::at(1)}, report).ok());
+  }
   const model::TrafficStep step = intake.close({.start = kStart, .now = Leader::at(2)});
   REQUIRE_EQ(step.pairs.size(), 1U);
   EXPECT_EQ(step.pairs[0].source, "web");
@@ -143,7 +145,8 @@ TEST_CASE(
     const auto member = std::make_shared<const model::Member>(model::Member{.name = "a", .services = {runs}});
     const TrafficIntake::Arrival from{
         .node_id = "a", .member = member, .restricted = true, .forwards = forwards};
-    REQUIRE(intake.add(from, calls(source, destination)).ok());
+    model::TrafficReport report = calls(source, destination);
+    REQUIRE(intake.add(from, report).ok());
     return std::make_shared<const model::TrafficStep>(intake.close({kStart, Leader::at(2)}));
   };
   EXPECT_EQ(step("door", true, "person/alice", "db")->pairs.size(), 1U);
