@@ -17,10 +17,11 @@ StoppedAgent diagnose_stopped_agent(const std::string& data_dir) {
   const std::string join = "'meshctl join --token-file FILE' with a new join token";
   struct stat info{};
   if (const std::string record = data_dir + "/node.json"; stat(record.c_str(), &info) != 0) {
+    const bool absent = errno == ENOENT;
     if (errno == EACCES) return {data_dir + " is not readable by this user", "run 'meshctl doctor' as root"};
     if (exists("server.json")) return {record + " is missing", "restore it from a backup of this host"};
     return {"this host has not joined a mesh",
-            "run " + join + ", or create a new mesh with 'meshctl cluster init'", true};
+            "run " + join + ", or create a new mesh with 'meshctl cluster init'", absent};
   }
   if (exists("cache/removed"))
     return {"this host was removed from the mesh", "run 'meshctl leave --force', then " + join};

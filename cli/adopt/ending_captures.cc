@@ -20,7 +20,7 @@ void warn_of_ending_captures(Invocation& run) {
   run.set_failure_exit(std::nullopt);  // the command continues, and a later failure has its own status
   if (!status.ok()) {
     if (status.error().code != Code::NotFound)
-      print_warnings({"the calls of captured applications fail while the host leaves; cannot list them: " +
+      print_warnings({"cannot list captured applications, whose calls fail while the host leaves: " +
                       status.error().message});
     return;
   }

@@ -240,7 +240,7 @@ Status leave(Invocation& run) {
   auto told = client->call(net::HttpMethod::Put, "/v1/agent/leave");
   const bool offline = !client->answered() && !told.ok() && told.error().code == Code::Unavailable;
   if (offline && !run.has("force") && diagnose_stopped_agent(local_data_dir(run)).outside_mesh)
-    return error(Code::Unavailable, "this host is not in a mesh: it has already left, or has never joined");
+    return error(Code::Unavailable, "this host has already left, or has never joined: {} holds no identity; if its state is elsewhere, pass --data-dir", local_data_dir(run));
   if (offline && !run.has("force"))
     return error(Code::Unavailable, "{}; use --force to delete this host's state without the agent", told.error().message);
   if (!told.ok() && !offline) return std::move(told).error();

@@ -85,8 +85,8 @@ class Joining:
         expect("/v1/agent/leave" not in other.log_text(), other.log_text())
         other.stop()
         status, _, error = self.c.host.run([*leave, "--capture-file", self.c.conf_dir], check=False)
-        expect(status == 5 and "it has already left" in error, f"exit status {status}: {error}")
-        expect("captured applications fail while the host leaves; cannot list them" in error, error)
+        expect(status == 5 and "has already left" in error, f"exit status {status}: {error}")
+        expect("cannot list captured applications" in error, error)
 
     def list_and_revoke(self):
         def listed(*flags):
