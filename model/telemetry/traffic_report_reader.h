@@ -6,9 +6,10 @@
 
 namespace mesh::model {
 
-inline constexpr std::size_t kReusedReportBytesMax = std::size_t{128} << 10;
-inline constexpr std::size_t kReusedReportElementsMax = 4096;  // pairs and slices
-inline constexpr std::size_t kReportReusesMax = 32;            // so that spare capacity cannot accumulate
+// Each report can leave up to 1 MiB of spare capacity, so the reader regularly frees all of it.
+inline constexpr std::size_t kReusedReportBytesMax = std::size_t{64} << 10;
+inline constexpr std::size_t kReusedReportElementsMax = 2048;  // pairs and slices
+inline constexpr std::size_t kReportReusesMax = 24;
 
 class TrafficReportReader {
  public:

@@ -13,7 +13,7 @@
 
 namespace mesh::net {
 
-// Paced is for a call that all clients make at the same moment, and that is answered at once.
+// Paced is for a call that all clients make at the same moment. Its handler must not hold it for long.
 enum class RpcPriority : std::uint8_t { High, Normal, Paced, Low };
 
 struct RpcBridgeLimits {
@@ -21,7 +21,7 @@ struct RpcBridgeLimits {
   std::size_t queued_bytes = std::size_t{64} << 20;  // of each priority
   Duration low_priority_wait = seconds(1);
   std::size_t low_priority_started = 128;  // and unanswered, so that a slow leader gets fewer of them
-  std::size_t paced_started = 64;          // likewise
+  std::size_t paced_started = 128;         // likewise
   std::size_t window =
       64;  // calls that the other loop has not dispatched yet; a large call counts as several
 };

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "model/cluster/member.h"
+#include "model/telemetry/traffic_report_reader.h"
 #include "server/traffic/fair_traffic_table.h"
 #include "server/traffic/report_filter.h"
 
@@ -45,6 +46,8 @@ class TrafficIntake {
   [[nodiscard]] Status add(const Arrival& arrival, model::TrafficReport& report);
   // Returns everything that was added since the previous call.
   [[nodiscard]] model::TrafficStep close(const Closing& closing);
+
+  model::TrafficReportReader reader;  // for the reports to add
 
  private:
   // A host that has announced another report.

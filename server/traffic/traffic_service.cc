@@ -119,6 +119,7 @@ void TrafficService::on_role() {
 }
 
 void TrafficService::on_timer() {
+  if (!replay_started_) return;  // until on_role()
   if (replaying_) return timer_.start_after(kTrafficReplayPoll);
   if (intake_ != nullptr) return close_step();
   if (position_.after.empty()) return seek(parts_.clock.now());
@@ -161,9 +162,8 @@ void TrafficService::report(Request<EncodedReport<model::TrafficReport>>& reques
       .next_due = due};
   if (caller.member != nullptr)
     arrival.member = parts_.state().members().share(caller.member->node_id.text());
-  auto job = [intake = intake_, reader = reader_, from = std::move(arrival),
-              encoded = std::move(request.message)]() -> Status {
-    if (model::TrafficReport* traffic = reader->read(encoded.body)) return intake->add(from, *traffic);
+  auto job = [intake = intake_, from = std::move(arrival), encoded = std::move(request.message)]() -> Status {
+    if (model::TrafficReport* traffic = intake->reader.read(encoded.body)) return intake->add(from, *traffic);
     MESH_TRY(traffic, encoded.decoded());
     return intake->add(from, traffic);
   };

@@ -6,7 +6,6 @@
 
 #include "model/problems/probe_permits.h"
 #include "model/problems/problem_list.h"
-#include "model/telemetry/traffic_report_reader.h"
 #include "net/loop/timer.h"
 #include "net/loop/work_queue.h"
 #include "server/rpc/service_parts.h"
@@ -80,8 +79,6 @@ class TrafficService final : public Service {
 
   std::shared_ptr<TrafficIntake>
       intake_;  // null unless this server is the leader; used by the jobs of `cpu_`
-  std::shared_ptr<model::TrafficReportReader> reader_ =
-      std::make_shared<model::TrafficReportReader>();  // used by the same jobs
   WallTime open_start_{};
   MonoTime close_at_{};
   Duration hold_range_{};  // for the reports that are scheduled during the open step
