@@ -137,8 +137,6 @@ WIDE_INCIDENTS = [
              seconds=60),
     Incident("a service is already failing when its traffic starts", outage_before_traffic,
              [["archive", "500"]], "archive importer"),
-    Incident("an instance is in a crash loop", lambda mesh: mesh.misbehave("archive", cycle=(5, 7)),
-             [["archive", "crash loop"]], "archive", seconds=45),
     Incident("a caller's JWT is signed with a retired key",
              lambda mesh: mesh.require_token("orders", "payments", JSONWebKeySet=LOCAL_KEYS),
              [["orders", "payments", "JWT"]], "orders web", ("intentions list",)),
@@ -152,6 +150,9 @@ WIDE_INCIDENTS = [
              [["archive", "check"]], "archive", ("services show archive", "health --state critical")),
     Incident("a check warns", lambda mesh: mesh.misbehave("archive", overloaded=True),
              [["archive", "warning"]], "archive", ("health --state warning",)),
+    # This follows the other incidents of archive: a failure soon after it would be part of the loop.
+    Incident("an instance is in a crash loop", lambda mesh: mesh.misbehave("archive", cycle=(5, 7)),
+             [["archive", "crash loop"]], "archive", seconds=45),
     Incident("a service with pooled connections stops", lambda mesh: mesh.misbehave("cache", down=True),
              [["cache", f"check|{LISTENER}"]], "cache basket", clears=50),
     Incident("an outage has just ended", outage_has_just_ended, [["cache", "has since passed"]], "",
