@@ -66,8 +66,7 @@ void put_field(Bytes& out, const FieldRow& row, const void* member) {
   if (is_empty_field(row, member)) return;
   if (row.shape == FieldShape::Map) return put_map(out, row, member);
   if (row.shape == FieldShape::List && is_number(row.kind)) return put_packed(out, row, member);
-  each_element(row, member,
-               [&](std::string_view, const void* element) { put_tagged(out, row.number, row, element); });
+  each_element(row, member, [&](std::string_view, const void* element) { put_tagged(out, row.number, row, element); });
 }
 
 // One decoding: the limits are shared by all nested messages.
@@ -76,8 +75,7 @@ class Decoder {
   explicit Decoder(const DecodeLimits& limits) : memory_left_(limits.memory_max) {}
 
   Status message(ByteView in, const MessageTable& table, void* message, int depth) {
-    if (depth > kMessageDepthMax)
-      return error(Code::Corrupt, "messages nested over {} deep", kMessageDepthMax);
+    if (depth > kMessageDepthMax) return error(Code::Corrupt, "messages nested over {} deep", kMessageDepthMax);
     WireReader wire(in);
     std::uint32_t number = 0;
     WireType type{};
@@ -131,8 +129,7 @@ class Decoder {
     return {};
   }
 
-  // A map's entry is a message of its own with key = 1 and value = 2, each of which may be absent or come
-  // twice.
+  // A map's entry is a message of its own with key = 1 and value = 2, each of which may be absent or come twice.
   Status map_entry(WireReader& wire, const FieldRow& row, WireType type, void* map, int depth) {
     if (type != WireType::Length) return error(Code::Corrupt, "wire type {}", static_cast<int>(type));
     const ByteView body = wire.bytes();
@@ -223,8 +220,7 @@ const FieldRow* MessageTable::find(std::uint32_t number) const {
 }
 
 void encode_message(Bytes& out, const MessageTable& table, const void* message) {
-  // A text that begins to grow would move several times: it is made in a buffer of the thread and copied
-  // once.
+  // A text that begins to grow would move several times: it is made in a buffer of the thread and copied once.
   thread_local Bytes scratch;
   const bool grows = out.capacity() == Bytes().capacity();
   if (grows) {
@@ -234,16 +230,13 @@ void encode_message(Bytes& out, const MessageTable& table, const void* message) 
   Bytes& to = grows ? scratch : out;
   for (const FieldRow& row : table.rows) put_field(to, row, row.in(message));
   if (!grows) return;
-  if (scratch.capacity() > kScratchBytesKept)
-    out = std::exchange(scratch, {});
-  else
-    out.assign(scratch);
+  if (scratch.capacity() > kScratchBytesKept) out = std::exchange(scratch, {});
+  else out.assign(scratch);
 }
 
 Status decode_message(ByteView in, const MessageTable& table, void* message, const DecodeLimits& limits) {
   if (in.size() > limits.size_max) {
-    return error(Code::Invalid, "{} of {} bytes is over the limit of {}", table.name, in.size(),
-                 limits.size_max);
+    return error(Code::Invalid, "{} of {} bytes is over the limit of {}", table.name, in.size(), limits.size_max);
   }
   return Decoder(limits).message(in, table, message, 1);
 }

@@ -4,8 +4,8 @@
 #include <utility>
 #include <vector>
 
-#include "base/mutant.h"
 #include "base/telemetry/log.h"
+#include "base/mutant.h"
 #include "base/token_bucket.h"
 #include "model/policy/rollout.h"
 
@@ -13,8 +13,7 @@ namespace mesh::server {
 
 namespace {
 
-constexpr DecodeLimits kWatchUpdateLimits{.size_max = std::size_t{2} << 20,
-                                          .memory_max = std::size_t{2} << 20};
+constexpr DecodeLimits kWatchUpdateLimits{.size_max = std::size_t{2} << 20, .memory_max = std::size_t{2} << 20};
 
 // Each update is charged time, always less than an agent pauses after it. A stream may run this far ahead.
 constexpr Duration kWatchUpdateBurst = seconds(1);
@@ -38,15 +37,9 @@ std::uint64_t generation_of(const model::Catalog& catalog) {
 // One stream, with its queue of messages and snapshots.
 class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
  public:
-  Subscriber(WatchHub& hub, const model::WatchRequest& request, Feed kind,
-             std::unique_ptr<net::RpcServerStream> stream)
-      : id(++hub.last_id_),
-        feed(kind),
-        has_topics(!request.topics.empty()),
-        reads_notices(request.reads_notices),
-        node_id(request.node_id),
-        hub_(hub),
-        stream_(std::move(stream)) {
+  Subscriber(WatchHub& hub, const model::WatchRequest& request, Feed kind, std::unique_ptr<net::RpcServerStream> stream)
+      : id(++hub.last_id_), feed(kind), has_topics(!request.topics.empty()), reads_notices(request.reads_notices),
+        node_id(request.node_id), hub_(hub), stream_(std::move(stream)) {
     stream_->set_observer(this);
   }
   ~Subscriber() override { stop_observing(); }
@@ -61,11 +54,9 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
   }
   [[nodiscard]] bool push(net::SharedBytes message) {
     queued_bytes_ += message->size();
-    queue_.insert(MESH_MUTANT(WatchDeltaFirst) && snapshots_ != 0 ? queue_.begin() : queue_.end(),
-                  {std::move(message), nullptr});
+    queue_.insert(MESH_MUTANT(WatchDeltaFirst) && snapshots_ != 0 ? queue_.begin() : queue_.end(), {std::move(message), nullptr});
     pump();
-    return queue_.size() - snapshots_ <= hub_.limits_.queue_deltas &&
-           queued_bytes_ <= hub_.limits_.queue_bytes;
+    return queue_.size() - snapshots_ <= hub_.limits_.queue_deltas && queued_bytes_ <= hub_.limits_.queue_bytes;
   }
 
   void resume() {
@@ -114,8 +105,7 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
   }
 
   net::SharedBytes next_piece() {
-    WatchSnapshot::Message piece =
-        queue_.front().snapshot->next(hub_.limits_.snapshot_piece_bytes, hub_.table_pieces_);
+    WatchSnapshot::Message piece = queue_.front().snapshot->next(hub_.limits_.snapshot_piece_bytes, hub_.table_pieces_);
     model::WatchMessage& message = piece.fields;
     if (message.kind == model::WatchKind::Delta) message.leader_contact = hub_.leader_contact();
     if (message.kind == model::WatchKind::SnapshotEnd) {
@@ -147,22 +137,17 @@ class WatchHub::Subscriber final : public net::RpcServerStreamObserver {
 };
 
 WatchHub::WatchHub(net::Loop& loop, Source source, MetricRegistry* metrics)
-    : loop_(loop),
-      source_(std::move(source)),
-      timer_(loop, [this] { on_timer(); }),
-      burst_timer_(loop, [this] { resume_snapshots(); }),
+    : loop_(loop), source_(std::move(source)), timer_(loop, [this] { on_timer(); }), burst_timer_(loop, [this] { resume_snapshots(); }),
       index_timer_(loop, [this] { continue_indexing(); }) {
   if (metrics != nullptr) {
     streams_ = metrics->gauge({"meshd_watch_streams", "Agents watching the catalog on this server"});
-    cut_off_ = metrics->counter(
-        {"meshd_watch_cut_off_total", "Watch streams closed because the agent was too slow"});
+    cut_off_ = metrics->counter({"meshd_watch_cut_off_total", "Watch streams closed because the agent was too slow"});
   }
   timer_.start_after(kHeartbeatInterval);
 }
 
 WatchHub::~WatchHub() {
-  for (auto& [id, subscriber] : subscribers_)
-    subscriber->end(error(Code::Unavailable, "the server is stopping"));
+  for (auto& [id, subscriber] : subscribers_) subscriber->end(error(Code::Unavailable, "the server is stopping"));
 }
 
 // --- changes
@@ -176,8 +161,7 @@ void WatchHub::set_catalog(const model::Catalog& catalog) {
   catalog_ = catalog;
   if (shared_ == nullptr) return;
   shared_->change([&](model::Catalog& slot) {
-    if (catalog.index() >= slot.index())
-      slot = catalog;  // the agent keeps its catalog if the server loses its state
+    if (catalog.index() >= slot.index()) slot = catalog;  // the agent keeps its catalog if the server loses its state
   });
 }
 
@@ -186,9 +170,7 @@ void WatchHub::update_mode() {
   if (delegate_) return;
   const model::Replication setting = catalog_.settings().replication;
   const auto is_on_above = [&](std::size_t count) {
-    return setting == model::Replication::Subscriptions ||
-           (setting == model::Replication::Auto &&
-            catalog_.instance_count() + catalog_.imported_instance_count() > count);
+    return setting == model::Replication::Subscriptions || (setting == model::Replication::Auto && catalog_.instance_count() + catalog_.imported_instance_count() > count);
   };
   const auto end_streams = [this](Feed feed) {
     end_if([feed](const Subscriber& each) { return each.has_topics && each.feed == feed; },
@@ -205,8 +187,7 @@ void WatchHub::update_mode() {
 }
 
 void WatchHub::on_loaded(const model::Catalog& catalog) {
-  end_if([](const Subscriber&) { return true; },
-         error(Code::Unavailable, "the server's state was replaced: subscribe again"));
+  end_if([](const Subscriber&) { return true; }, error(Code::Unavailable, "the server's state was replaced: subscribe again"));
   pacer_.clear();
   pace_timer_.stop();
   set_catalog(catalog);
@@ -221,11 +202,9 @@ void WatchHub::on_loaded(const model::Catalog& catalog) {
 
 void WatchHub::on_changes(const model::ChangeSet& changes, const model::Catalog& catalog) {
   // A saved state came back: as large a change as the catalog.
-  if (generation_of(catalog_) != 0 && generation_of(catalog) != generation_of(catalog_))
-    return on_loaded(catalog);
+  if (generation_of(catalog_) != 0 && generation_of(catalog) != generation_of(catalog_)) return on_loaded(catalog);
   if (pacer_.is_full(changes)) send_held_changes();
-  if (std::ranges::any_of(changes.rows, model::is_catalog_table, &model::RowChange::table_id))
-    changed_at_ = changes.index;
+  if (std::ranges::any_of(changes.rows, model::is_catalog_table, &model::RowChange::table_id)) changed_at_ = changes.index;
   if (!pacer_.hold(changes, catalog, loop_.now())) return send_changes(changes, catalog);
   if (pace_timer_.deadline() == kNever) pace_timer_.start_at(pacer_.due());
 }
@@ -236,15 +215,12 @@ void WatchHub::send_held_changes() {
   const DeltaPacer::Held held = pacer_.release(catalog_);
   send_changes(held.changes, held.catalog);
   if (announced_ >= held.changes.index) return;
-  announced_ =
-      held.changes.index;  // the changes have cancelled each other, but a reader may wait for their index
+  announced_ = held.changes.index;  // the changes have cancelled each other, but a reader may wait for their index
   const net::SharedBytes bytes = heartbeat(Feed::Complete, announced_);
   for (const StreamId id : complete_) (void)subscribers_.at(id)->push(bytes);
 }
 
-std::uint64_t WatchHub::applied_index() const {
-  return pacer_.held() ? pacer_.held()->first_index - 1 : source_.applied_index();
-}
+std::uint64_t WatchHub::applied_index() const { return pacer_.held() ? pacer_.held()->first_index - 1 : source_.applied_index(); }
 
 Duration WatchHub::leader_contact() const {
   return source_.leader_contact() + (pacer_.held() ? loop_.now() - pacer_.held()->since : Duration());
@@ -268,9 +244,7 @@ void WatchHub::send_changes(const model::ChangeSet& changes, const model::Catalo
   announced_ = changes.index;
   TopicRouter::Deliveries deliveries = router_ ? router_->route(message, catalog) : TopicRouter::Deliveries();
   for (const StreamId id : complete_)
-    deliveries.emplace_back(id, subscribers_.at(id)->feed == Feed::Complete
-                                    ? delta.bytes
-                                    : heartbeat(Feed::Heartbeats, changes.index));
+    deliveries.emplace_back(id, subscribers_.at(id)->feed == Feed::Complete ? delta.bytes : heartbeat(Feed::Heartbeats, changes.index));
   keep(std::move(delta));
   pacer_.charge(deliveries.size(), loop_.now());
   deliver(deliveries);
@@ -301,8 +275,7 @@ void WatchHub::resume_snapshots() {
 
 // Of a small change, what stands beside its bytes is more than they are.
 std::size_t WatchHub::memory_of(const Delta& delta) {
-  return sizeof delta + delta.hashes.capacity() * sizeof(model::TableHash) + sizeof(Bytes) +
-         delta.bytes->capacity();
+  return sizeof delta + delta.hashes.capacity() * sizeof(model::TableHash) + sizeof(Bytes) + delta.bytes->capacity();
 }
 
 void WatchHub::keep(Delta delta) {
@@ -323,27 +296,20 @@ model::WatchMessage WatchHub::heartbeat_message(Feed feed, std::uint64_t index) 
   model::WatchMessage message;
   message.kind = model::WatchKind::Heartbeat;
   message.index = index;
-  if (feed != Feed::Heartbeats)
-    message.hashes = feed == Feed::Topics ? router_->table_hashes() : catalog_.table_hashes();
+  if (feed != Feed::Heartbeats) message.hashes = feed == Feed::Topics ? router_->table_hashes() : catalog_.table_hashes();
   message.leader_contact = leader_contact();
   message.notice = notice_;
   return message;
 }
 
-net::SharedBytes WatchHub::heartbeat(Feed feed, std::uint64_t index) const {
-  return shared(heartbeat_message(feed, index));
-}
+net::SharedBytes WatchHub::heartbeat(Feed feed, std::uint64_t index) const { return shared(heartbeat_message(feed, index)); }
 
-std::uint64_t WatchHub::current_tick() const {
-  return static_cast<std::uint64_t>((loop_.now() - started_) / kHeartbeatTick);
-}
+std::uint64_t WatchHub::current_tick() const { return static_cast<std::uint64_t>((loop_.now() - started_) / kHeartbeatTick); }
 
-Duration WatchHub::heartbeat_interval() const {
-  return notice_ ? notice_->heartbeat_interval : kHeartbeatInterval;
-}
+Duration WatchHub::heartbeat_interval() const { return notice_ ? notice_->heartbeat_interval : kHeartbeatInterval; }
 
-// Once heartbeats are slowed, each stream has its own place in the period. That also spreads the calls with
-// which agents react to a notice.
+// Once heartbeats are slowed, each stream has its own place in the period. That also spreads the calls with which
+// agents react to a notice.
 std::uint64_t WatchHub::next_slot(StreamId id, Duration period) const {
   const auto ticks = static_cast<std::uint64_t>(period / kHeartbeatTick);
   const std::uint64_t now = current_tick();
@@ -380,13 +346,10 @@ void WatchHub::arm_timer() {
 void WatchHub::refresh_notice() {
   if (!source_.notice) return;
   model::ServerNotice next = source_.notice();
-  const std::size_t steps =
-      (subscribers_.size() + limits_.heartbeats_per_second - 1) / limits_.heartbeats_per_second;
-  next.heartbeat_interval = std::clamp(kHeartbeatInterval * static_cast<std::int64_t>(steps),
-                                       kHeartbeatInterval, model::kWatchHeartbeatMax);
+  const std::size_t steps = (subscribers_.size() + limits_.heartbeats_per_second - 1) / limits_.heartbeats_per_second;
+  next.heartbeat_interval = std::clamp(kHeartbeatInterval * static_cast<std::int64_t>(steps), kHeartbeatInterval, model::kWatchHeartbeatMax);
   const bool slowed = next.heartbeat_interval > kHeartbeatInterval;
-  const bool urgent = notice_ && (next.rollout_index != notice_->rollout_index ||
-                                  (!slowed && next.leader != notice_->leader));
+  const bool urgent = notice_ && (next.rollout_index != notice_->rollout_index || (!slowed && next.leader != notice_->leader));
   notice_ = std::move(next);
   if (!urgent) return;
   for (const auto& [id, subscriber] : subscribers_) {
@@ -424,8 +387,7 @@ void WatchHub::notify_members(const model::ChangeSet& changes) {
     if (row.table_id != model::kTableMembers) continue;
     for (auto [each, end] = by_node_.equal_range(row.key); each != end; ++each) {
       const Subscriber& subscriber = *subscribers_.at(each->second);
-      if (!subscriber.reads_notices || (subscriber.feed == Feed::Topics && !router_->has(subscriber.id)))
-        continue;
+      if (!subscriber.reads_notices || (subscriber.feed == Feed::Topics && !router_->has(subscriber.id))) continue;
       if (!notified.insert(subscriber.id).second) continue;
       model::WatchMessage message = heartbeat_message(subscriber.feed, changes.index);
       message.member_changed = true;
@@ -469,22 +431,18 @@ bool WatchHub::can_resume(const model::WatchRequest& request) const {
     hashes = &delta.hashes;
   }
   return !request.known_hashes.empty() &&
-         std::all_of(request.known_hashes.begin(), request.known_hashes.end(),
-                     [&](const model::TableHash& known) {
-                       return model::hash_in(*hashes, known.table_id) == known.hash;
-                     });
+         std::all_of(request.known_hashes.begin(), request.known_hashes.end(), [&](const model::TableHash& known) {
+           return model::hash_in(*hashes, known.table_id) == known.hash;
+         });
 }
 
 Status WatchHub::check(const model::WatchRequest& request) const {
   if (request.version != model::kWatchVersion) {
-    return error(Code::Unsupported, "unsupported watch protocol version {}; this server supports version {}",
-                 request.version, model::kWatchVersion);
+    return error(Code::Unsupported, "unsupported watch protocol version {}; this server supports version {}", request.version, model::kWatchVersion);
   }
-  if (subscribers_.size() >= kSubscribersMax)
-    return error(Code::Overloaded, "too many watch streams (limit {})", kSubscribersMax);
+  if (subscribers_.size() >= kSubscribersMax) return error(Code::Overloaded, "too many watch streams (limit {})", kSubscribersMax);
   if (request.known_index > applied_index() && !MESH_MUTANT(WatchServerBehind)) {
-    return error(Code::Unavailable, "this server is at index {}, behind the agent at {}", applied_index(),
-                 request.known_index);
+    return error(Code::Unavailable, "this server is at index {}, behind the agent at {}", applied_index(), request.known_index);
   }
   std::vector<model::Topic> known;
   for (const model::TopicHash& held : request.known_topics) known.push_back(held.topic);
@@ -495,8 +453,7 @@ Status WatchHub::check(const model::WatchRequest& request) const {
 void WatchHub::subscribe(const model::WatchRequest& request, std::unique_ptr<net::RpcServerStream> stream) {
   if (request.known_index > applied_index()) send_held_changes();
   if (Status valid = check(request); !valid.ok()) return stream->end(std::move(valid));
-  const bool partial =
-      router_ && !request.topics.empty() && (prefers_topics_ || !request.known_topics.empty());
+  const bool partial = router_ && !request.topics.empty() && (prefers_topics_ || !request.known_topics.empty());
   const Feed feed = request.shares_catalog ? Feed::Heartbeats : partial ? Feed::Topics : Feed::Complete;
   auto owned = std::make_unique<Subscriber>(*this, request, feed, std::move(stream));
   Subscriber& subscriber = *owned;
@@ -526,9 +483,8 @@ bool WatchHub::send_topics(Subscriber& subscriber, model::WatchRequest request) 
     deferred_[subscriber.id] = std::move(request);
     return true;
   }
-  return subscriber.push(router_->has(subscriber.id)
-                             ? router_->set_topics(subscriber.id, std::move(request.topics))
-                             : router_->add(subscriber.id, request));
+  return subscriber.push(router_->has(subscriber.id) ? router_->set_topics(subscriber.id, std::move(request.topics))
+                                                     : router_->add(subscriber.id, request));
 }
 
 // The deferred streams are then served in slices too.

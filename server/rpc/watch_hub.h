@@ -1,7 +1,7 @@
-// WatchHub: the watch streams of all subscribed agents (docs/internals/formats/watch.md). Each change of the
-// catalog is encoded once and its bytes are shared by all subscribers; a snapshot is made in pieces, as each
-// stream drains, from the immutable version of the time of the subscription. In a large cluster, agents that
-// name their topics get only those (topic_router.h).
+// WatchHub: the watch streams of all subscribed agents (docs/internals/formats/watch.md). Each change of the catalog is
+// encoded once and its bytes are shared by all subscribers; a snapshot is made in pieces, as each stream
+// drains, from the immutable version of the time of the subscription. In a large cluster, agents that name
+// their topics get only those (topic_router.h).
 //
 // Thread: its loop. Ownership: the hub owns the streams; the loop outlives it; destroying it ends all
 // streams. Limits: kSubscribersMax streams; a subscriber with more than kQueueDeltasMax messages or
@@ -23,8 +23,8 @@
 #include "model/catalog/catalog.h"
 #include "model/rpc/protocol.h"
 #include "net/loop/loop.h"
-#include "net/loop/timer.h"
 #include "net/rpc/rpc.h"
+#include "net/loop/timer.h"
 #include "server/rpc/delta_pacer.h"
 #include "server/rpc/topic_router.h"
 
@@ -62,8 +62,7 @@ class WatchHub {
     std::function<std::uint64_t()> applied_index;
     std::function<Duration()> leader_contact;
     std::function<void(const std::string& node_id)> on_stream_end = nullptr;
-    std::function<model::ServerNotice()> notice =
-        nullptr;  // all but the heartbeat interval; null: none are sent
+    std::function<model::ServerNotice()> notice = nullptr;  // all but the heartbeat interval; null: none are sent
   };
 
   WatchHub(net::Loop& loop, Source source, MetricRegistry* metrics = nullptr);
@@ -82,8 +81,8 @@ class WatchHub {
 
   // The whole catalog was replaced: every stream ends (Unavailable) and its agent subscribes again.
   void on_loaded(const model::Catalog& catalog);
-  // `changes` led to `catalog`. Rows of other tables are left out. A new generation of the cluster is as
-  // on_loaded. A DeltaPacer may delay them.
+  // `changes` led to `catalog`. Rows of other tables are left out. A new generation of the cluster is as on_loaded.
+  // A DeltaPacer may delay them.
   void on_changes(const model::ChangeSet& changes, const model::Catalog& catalog);
 
   // Refused by ending the stream: Unsupported (version), Overloaded, Unavailable (this server knows less than
@@ -157,15 +156,15 @@ class WatchHub {
   std::uint64_t announced_ = 0;  // index of the last message that went to all
   std::deque<Delta> history_;
   std::size_t history_bytes_ = 0;
-  std::uint64_t history_from_ = 0;                     // history_ holds every change behind this index
+  std::uint64_t history_from_ = 0;       // history_ holds every change behind this index
   std::vector<model::TableHash> history_from_hashes_;  // at that index
   std::map<StreamId, std::unique_ptr<Subscriber>> subscribers_;
   StreamId last_id_ = 0;
-  std::set<StreamId> complete_;                       // the streams that hear of every change
-  std::optional<TopicRouter> router_;                 // has the others; present while subscriptions are on
-  bool prefers_topics_ = false;                       // also for agents that have a complete catalog
-  std::map<StreamId, std::uint64_t> waiting_;         // for an index that is not applied yet
-  std::deque<StreamId> paused_;                       // in a snapshot, until the next burst
+  std::set<StreamId> complete_;                  // the streams that hear of every change
+  std::optional<TopicRouter> router_;            // has the others; present while subscriptions are on
+  bool prefers_topics_ = false;                  // also for agents that have a complete catalog
+  std::map<StreamId, std::uint64_t> waiting_;    // for an index that is not applied yet
+  std::deque<StreamId> paused_;                  // in a snapshot, until the next burst
   std::map<StreamId, model::WatchRequest> deferred_;  // until the address index is complete
   std::size_t burst_bytes_ = 0;
   TablePieces table_pieces_;
