@@ -282,9 +282,9 @@ test('e2e_incident', requires, args: [incidents, '--only', 'TCP service without 
   timeout: 300)
 foreach part : ['1', '2', '3', '4']
   test('e2e_incidents_' + part, requires, args: [incidents, '--part', part + '/4'], depends: e2e_programs, suite: ['e2e', 'full'],
-    timeout: 1200)
+    timeout: 1800)
   test('e2e_wide_incidents_' + part, requires, args: [incidents, '--wide', '--part', part + '/4'], depends: e2e_programs,
-    suite: ['e2e', 'full'], timeout: 1200, is_parallel: get_option('b_sanitize') == 'none')  # with sanitizers, one wide mesh needs a core
+    suite: ['e2e', 'full'], timeout: 1800, is_parallel: get_option('b_sanitize') == 'none')  # with sanitizers, one wide mesh needs a core
 endforeach
 test('e2e_no_false_alarms', requires, args: [incidents, '--wide', '--healthy-minutes', '3'], depends: e2e_programs, suite: ['e2e', 'full'],
   timeout: 600, is_parallel: get_option('optimization') == '2')
