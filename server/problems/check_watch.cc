@@ -134,7 +134,9 @@ void CheckWatch::update(const model::Catalog& catalog, WallTime now,
     const bool reported = failing.recovered
                               ? (failing.reported || failing.flapping) && now - *failing.recovered < hold
                               : failing.flapping || now - failing.problem.since >= kCheckLasts;
-    failing.flapping = failing.flapping && reported;
+    const bool stays_down = failing.flapping && !failing.recovered && now - failing.falls.back() >= hold;
+    changed |= stays_down;
+    failing.flapping = failing.flapping && reported && !stays_down;
     changed |= std::exchange(failing.reported, reported) != reported;
   }
   const Duration memory = truncated_ ? Duration{} : kFlapPeriod;
