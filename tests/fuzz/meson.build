@@ -61,6 +61,7 @@ fuzz_targets = {
   'tls_record': [net],
   'tls_stream': [net],
   'trace_context': [agent_proxy],
+  'traffic_report': [model],
   'tunnel_header': [federation],
   'udp_frames': [agent_proxy],
   'unix_listeners': [cli],
