@@ -98,6 +98,7 @@ def run_stages(stages: list[Stage], results: Results, again: bool) -> None:
             continue
         if modified := modified_files():
             print(f"== stopped, because {Path.cwd()} differs from the commit: {modified}")
+            print("== to continue, first run 'git stash --include-untracked' there")
             return
         run_stage(stage, results)
 

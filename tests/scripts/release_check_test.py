@@ -61,6 +61,14 @@ class ReleaseCheckTest(unittest.TestCase):
         self.check(runs="two")
         self.check("--all", runs="extra")
 
+    def test_the_status_of_a_later_commit_names_the_one_that_was_checked(self):
+        self.commit(("one", PASSES))
+        self.check(runs="one")
+        (checked,) = (path.parent.name for path in self.folder.glob("work/*/results.json"))
+        self.commit(("two", PASSES))
+        self.assertIn(f"use --commit with one of: {checked}\n", self.check("--status", status=1, runs=""))
+        self.assertEqual(len(list(self.folder.glob("work/*/source"))), 1)
+
     def test_a_failure_is_repeated_only_on_request_and_stays_visible(self):
         self.commit(("build-a", "true"), ("flaky", f'[[ $JOURNAL = */flaky.2.journal ]] && {PASSES}'))
         self.check(status=1, runs="build-a flaky")
