@@ -26,8 +26,7 @@ Result<std::vector<Bytes>> read_corpus(const std::string& folder) {
     inputs.push_back(std::move(input));
   }
   if (cause) return io_error(folder, cause.value());
-  if (!std::filesystem::exists(folder + ".pack")) return inputs;
-  MESH_TRY(pack, read_file(folder + ".pack", kFileMax));
+  MESH_TRY(pack, read_file(folder + ".pack", kFileMax).context("run scripts/fuzz to save a corpus"));
   std::istringstream lines(pack);
   for (std::string line; std::getline(lines, line);) {
     MESH_TRY(input, base64_decode(line).context("in {}.pack", folder));
