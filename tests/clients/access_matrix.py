@@ -156,6 +156,9 @@ class AccessMatrix:
         return self.send_all(client, self.probes, tokens)
 
     def record(self):
+        # A new Consul 1.8 agent briefly uses legacy ACLs, which reject every token that has no policy.
+        eventually("Consul's current ACLs",
+                   lambda: self.host.call("GET", "agent/services", None, self.tokens["empty"])[0] == 200)
         self.prepare()
         self.dns, self.recorded = self.resolve(), self.play(Http(f"{self.host.address}:8500"), self.tokens)
         self.host.api("PUT", "session/destroy/" + self.variables["session"])
