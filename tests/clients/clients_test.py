@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Programs that were written for Consul or for any DNS server, unchanged, against `meshd dev` (root).
 
-    clients_test.py BUILD-FOLDER [NAME...]     by default all; NAME: one of FAMILIES below
+    clients_test.py [--jobs N] BUILD-FOLDER [NAME...]     by default all; NAME: one of FAMILIES below
 
 The name oidc includes oidc-balancers and sso. legacy selects every legacy-NAME, and keep-alive likewise.
 
 Each name runs in namespaces of its own: ports are fixed, nothing leaves the machine, and no process outlives it.
+With --jobs, N names run at once, and each prints its output when it ends.
 """
 
 import importlib
@@ -17,6 +18,7 @@ import sys
 import tempfile
 import time
 import traceback
+from concurrent.futures import ThreadPoolExecutor
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, "..", "e2e")]
@@ -149,36 +151,45 @@ def run_family(build, name):
     steps.finish()
 
 
-def run_apart(build, name):
+def run_apart(build, name, live):
     """Returns (passed, failed); a family that ends without its counts has failed once."""
-    started, counts = time.monotonic(), (0, 1)
+    started, counts, held = time.monotonic(), (0, 1), []
     with subprocess.Popen([*APART, PYTHON, "-B", __file__, "--inside", build, name], stdout=subprocess.PIPE, text=True) as child:
         for line in child.stdout:
             if found := re.fullmatch(r"(\d+) passed, (\d+) failed\n", line):
                 counts = int(found[1]), int(found[2])
-            else:
+            elif live:
                 print(line, end="", flush=True)
+            else:
+                held.append(line)
     if child.returncode != 0:
         counts = counts[0], max(counts[1], 1)
-    print(f"== {name}: {'failed' if counts[1] else 'passed'} in {time.monotonic() - started:.0f} s", flush=True)
+    held.append(f"== {name}: {'failed' if counts[1] else 'passed'} in {time.monotonic() - started:.0f} s\n")
+    print("".join(held), end="", flush=True)
     return counts
 
 
-def main(build, *names):
+def main(jobs, build, *names):
     total = Steps()
     selected = dict.fromkeys(member for name in names for member in GROUPS.get(name, [name]))
-    for name in selected or FAMILIES:
-        passed, failed = run_apart(os.path.abspath(build), name)
-        total.passed += passed
-        total.failed += failed
+    chosen, build = selected or FAMILIES, os.path.abspath(build)
+    jobs = min(jobs, len(chosen))
+    with ThreadPoolExecutor(jobs) as pool:
+        for passed, failed in pool.map(lambda name: run_apart(build, name, live=jobs == 1), chosen):
+            total.passed += passed
+            total.failed += failed
     total.finish()
 
 
 if __name__ == "__main__":
+    jobs = 1
+    if re.match(r"--jobs [1-9]\d* ", " ".join(sys.argv[1:])):
+        jobs = int(sys.argv[2])
+        del sys.argv[1:3]
     if sys.argv[1:2] == ["--inside"]:
         run_family(*sys.argv[2:])
     elif len(sys.argv) < 2 or sys.argv[1].startswith("-") or not set(sys.argv[2:]) <= {*FAMILIES, *GROUPS}:
         print(f"{__doc__}\nNames: {' '.join(FAMILIES)}", file=sys.stderr)
         sys.exit(2)
     else:
-        main(*sys.argv[1:])
+        main(jobs, *sys.argv[1:])
