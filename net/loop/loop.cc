@@ -212,8 +212,9 @@ bool Loop::run_until(UniqueFunction<bool()> done, Duration at_most) {
   bool late = false;
   Timer limit(*this, [&late] { late = true; });
   limit.start_after(at_most);
-  until_ = &done;
-  while (!done() && !late) uv_run(&handles_->loop, UV_RUN_ONCE);
+  UniqueFunction<bool()> over = [&] { return late || done(); };
+  until_ = &over;
+  while (!over()) uv_run(&handles_->loop, UV_RUN_ONCE);
   until_ = nullptr;
   return done();
 }

@@ -131,6 +131,15 @@ TEST_CASE("run_until ends at its time") {
   EXPECT_FALSE(loop.run_until([] { return false; }, milliseconds(5)));
 }
 
+TEST_CASE("run_until does not wait for input if its time has run out before the turn begins") {
+  Loop loop("test");
+  bool waited = false;
+  Timer next_event(loop, [&waited] { waited = true; });
+  next_event.start_after(kTestPatience);
+  EXPECT_FALSE(loop.run_until([] { return false; }, {}));
+  EXPECT_FALSE(waited);
+}
+
 TEST_CASE("timers fire in order, never early, and not when stopped") {
   Loop loop("test");
   std::vector<int> order;
