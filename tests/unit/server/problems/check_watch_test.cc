@@ -73,4 +73,38 @@ TEST_CASE("problems: the summary ignores an instance that was scaled in, unless 
   EXPECT(status_of_mail() == CheckStatus::Critical);
 }
 
+TEST_CASE("problems: a crash loop is reported at its third fall, and until it has stopped for 30 s") {
+  Mesh mesh;
+  const auto crash = [&mesh](Duration then_up) {
+    mesh.set_check("b", "db", CheckStatus::Critical);
+    mesh.wait(seconds(1));
+    mesh.set_check("b", "db", CheckStatus::Passing);
+    mesh.wait(seconds(6));
+    return mesh.wait(then_up).size();
+  };
+  for (int i = 0; i < 5; ++i) REQUIRE_EQ(crash(seconds(80)), 0U);
+  REQUIRE_EQ(crash(minutes(3)), 0U);
+  for (int i = 0; i < 2; ++i) REQUIRE_EQ(crash(seconds(5)), 0U);
+  for (int i = 0; i < 3; ++i) REQUIRE_EQ(crash(seconds(5)), 1U);
+  EXPECT_EQ(mesh.problems[0].rule, "flapping");
+  EXPECT(names(mesh.problems[0], "db-b"));
+  EXPECT(mesh.wait(seconds(30)).empty());
+}
+
+TEST_CASE("problems: an instance that stays down after a crash loop is reported as failing its check") {
+  Mesh mesh;
+  for (int i = 0; i < 3; ++i) {
+    mesh.set_check("b", "db", CheckStatus::Passing);
+    mesh.wait(seconds(10));
+    mesh.set_check("b", "db", CheckStatus::Critical);
+    mesh.wait(seconds(1));
+  }
+  const model::Problem looping = mesh.wait(seconds(1)).at(0);
+  EXPECT_EQ(looping.rule, "flapping");
+  for (int i = 0; i < 30; ++i) REQUIRE_EQ(mesh.wait(seconds(1)).size(), 1U);
+  EXPECT_EQ(mesh.problems[0].rule, "check");
+  EXPECT_EQ(mesh.problems[0].id, looping.id);
+  EXPECT(mesh.problems[0].since == looping.since);
+}
+
 }  // namespace mesh::server::problem_finder_test
