@@ -150,6 +150,7 @@ def main():
     parser.add_argument("names", nargs="*", help="names, patterns or suites")
     parser.add_argument("--stage", choices=suite.STAGES)
     parser.add_argument("--full", action="store_true")
+    parser.add_argument("--brief", action="store_true", help="by default, leave out the tests in costly.txt")
     parser.add_argument("--resume", action="store_true")
     parser.add_argument("--journal", type=Path, help="keep the results here; repeat no test that has one")
     parser.add_argument("--programs", type=lambda path: Path(path).resolve(),
@@ -165,7 +166,7 @@ def main():
     try:
         if not re.fullmatch(r"[1-9]\d?(\.\d+)?", TIME_SCALE):
             raise ValueError(f"MESH_TEST_TIME_SCALE must be a number from 1 to 99, not {TIME_SCALE!r}")
-        tests = [test for test in suite.select(defined, options.names, options.full)
+        tests = [test for test in suite.select(defined, options.names, options.full, options.brief)
                  if options.stage in (None, test.stage)]
     except ValueError as error:
         parser.exit(2, f"{error}\n")

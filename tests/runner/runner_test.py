@@ -11,7 +11,7 @@ from pathlib import Path
 
 import line_coverage
 import suite
-from schedule import Schedule
+from schedule import Schedule, read_costs
 
 PROJECT = """project('sample', 'c')
 sh = find_program('sh')
@@ -65,6 +65,13 @@ class RunnerTest(unittest.TestCase):
         unknown = self.run_tests("script", "compield")
         self.assertEqual((unknown.returncode, unknown.stdout), (2, ""))
         self.assertIn("try compiled", unknown.stderr)
+
+    def test_only_a_brief_default_run_leaves_out_costly_tests(self):
+        self.assertEqual(set(suite.COSTLY) - set(read_costs()), set())
+        cheap, costly = (suite.Test(name, [], {}, {"e2e"}, 1, False, []) for name in ("a", suite.COSTLY[0]))
+        self.assertEqual(suite.select([cheap, costly], [], full=False, brief=True), [cheap])
+        for patterns, full, brief in (([], False, False), ([], True, True), (["e2e"], False, True)):
+            self.assertEqual(suite.select([cheap, costly], patterns, full, brief), [cheap, costly])
 
     def test_resume_repeats_what_failed_or_changed(self):
         self.run_tests()

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 STAGES = {"quick": "quick linters", "e2e": "end-to-end tests", "other": "unit tests, simulator and linters"}
+COSTLY = [line for line in Path(__file__).with_name("costly.txt").read_text().splitlines() if line[:1] != "#"]
 
 
 @dataclass(eq=False)
@@ -48,7 +49,7 @@ def load(build):
             for test in introspect(build, "intro-tests")]
 
 
-def select(tests, patterns, full):
+def select(tests, patterns, full, brief):
     """Raises ValueError for a pattern that matches nothing."""
     for pattern in patterns:
         if not any(test.matches(pattern) for test in tests):
@@ -57,4 +58,6 @@ def select(tests, patterns, full):
             raise ValueError(f"no test matches {pattern!r}; try {', '.join(similar[:8]) or '--full --list'}")
     if patterns:
         return [test for test in tests if any(map(test.matches, patterns))]
-    return [test for test in tests if full or "full" not in test.suites]
+    if full:
+        return tests
+    return [test for test in tests if "full" not in test.suites and not (brief and test.name in COSTLY)]
