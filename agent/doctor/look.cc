@@ -27,10 +27,12 @@ namespace mesh::agent {
 namespace {
 
 Status look_at_ports(std::vector<PortFact>& ports) {
-  for (PortFact& port : ports) {
-    MESH_TRY(holder, net::find_port_holder(port.protocol, port.where));
-    port.owner = holder ? holder->description : "";
-    port.ours = holder && holder->pid == getpid();
+  std::vector<net::PortQuery> queries;
+  for (const PortFact& port : ports) queries.push_back({port.protocol, port.where});
+  MESH_TRY(holders, net::find_port_holders(queries));
+  for (std::size_t i = 0; i < ports.size(); ++i) {
+    ports[i].owner = holders[i] ? holders[i]->description : "";
+    ports[i].ours = holders[i] && holders[i]->pid == getpid();
   }
   return {};
 }
@@ -46,18 +48,20 @@ template <class Fact>
 Status look_for_listeners(std::vector<Fact>& services) {
   if (services.empty()) return {};
   auto kernel = net::SocketOwner::open();
+  if (!kernel.ok()) {
+    std::vector<net::PortQuery> queries;
+    for (const Fact& service : services) queries.push_back({service.udp ? net::PortProtocol::Udp : net::PortProtocol::Tcp, service.where});
+    MESH_TRY(holders, net::find_port_holders(queries));
+    for (std::size_t i = 0; i < services.size(); ++i) services[i].listens = holders[i].has_value();
+    return {};
+  }
   for (Fact& service : services) {
-    if (kernel.ok()) {
-      const auto listener = service.udp ? kernel->sender_of({service.where, {service.where.ip, 0}}) : kernel->listener_at(service.where);
-      if (!listener.ok() && is_resource_shortage(listener.error())) return listener.error();
-      service.listens = listener.ok();
-      if constexpr (requires { service.inode; }) service.inode = listener.ok() ? listener->inode : 0;
-      if constexpr (requires { service.on_device; })
-        service.on_device = listener.ok() && listener->excludes_loopback() && !has_client_route_from(service.where.ip);
-    } else {
-      MESH_TRY(holder, net::find_port_holder(service.udp ? net::PortProtocol::Udp : net::PortProtocol::Tcp, service.where));
-      service.listens = holder.has_value();
-    }
+    const auto listener = service.udp ? kernel->sender_of({service.where, {service.where.ip, 0}}) : kernel->listener_at(service.where);
+    if (!listener.ok() && is_resource_shortage(listener.error())) return listener.error();
+    service.listens = listener.ok();
+    if constexpr (requires { service.inode; }) service.inode = listener.ok() ? listener->inode : 0;
+    if constexpr (requires { service.on_device; })
+      service.on_device = listener.ok() && listener->excludes_loopback() && !has_client_route_from(service.where.ip);
   }
   return {};
 }

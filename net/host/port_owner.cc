@@ -3,16 +3,19 @@
 #include <arpa/inet.h>
 #include <fmt/core.h>
 
+#include <array>
 #include <bit>
 #include <cerrno>
 #include <cstdint>
-#include <filesystem>
 #include <fstream>
+#include <map>
+#include <set>
 #include <string_view>
 #include <vector>
 
 #include "base/os/resources.h"
 #include "base/text/integer.h"
+#include "net/host/socket_processes.h"
 
 namespace mesh::net {
 
@@ -71,58 +74,54 @@ bool in_the_way(const Address& held, const Address& wanted) {
   return held.port == wanted.port && (held.ip == wanted.ip || held.ip.is_any() || wanted.ip.is_any());
 }
 
-Result<std::optional<SocketLine>> find_socket(PortProtocol protocol, const Address& where) {
+using FoundSockets = std::vector<std::optional<SocketLine>>;
+
+// Fills in the sockets of this protocol's ports. It reads each table once at most.
+Status find_sockets(PortProtocol protocol, std::span<const PortQuery> ports, FoundSockets& found) {
+  std::multimap<std::uint16_t, std::size_t> missing;
+  for (std::size_t i = 0; i < ports.size(); ++i)
+    if (ports[i].protocol == protocol) missing.emplace(ports[i].where.port, i);
   const bool tcp = protocol == PortProtocol::Tcp;
   for (const char* table : {tcp ? "/proc/self/net/tcp" : "/proc/self/net/udp", tcp ? "/proc/self/net/tcp6" : "/proc/self/net/udp6"}) {
+    if (missing.empty()) break;
     std::ifstream in(table);
     if (!in && is_resource_shortage(errno)) return io_error(table, errno);
     std::string line;
-    for (std::size_t n = 0; n < kSocketLinesMax && std::getline(in, line); ++n) {
+    for (std::size_t n = 0; n < kSocketLinesMax && !missing.empty() && std::getline(in, line); ++n) {
       const auto socket = parse_line(line);
       if (!socket || (tcp && socket->state != kTcpListen)) continue;
-      if (in_the_way(socket->local, where)) return socket;
+      for (auto [at, end] = missing.equal_range(socket->local.port); at != end;) {
+        const bool matches = in_the_way(socket->local, ports[at->second].where);
+        if (matches) found[at->second] = socket;
+        at = matches ? missing.erase(at) : std::next(at);
+      }
     }
   }
-  return std::optional<SocketLine>();
-}
-
-Result<bool> holds(const std::filesystem::path& process, const std::string& link) {
-  std::error_code failure;
-  for (std::filesystem::directory_iterator fd(process / "fd", failure), end; !failure && fd != end;
-       fd.increment(failure)) {
-    std::error_code unreadable;
-    if (std::filesystem::read_symlink(fd->path(), unreadable) == link) return true;
-  }
-  if (is_resource_shortage(failure.value())) return io_error(process.native(), failure.value());
-  return false;
-}
-
-Result<PortHolder> find_process(const SocketLine& socket) {
-  const std::string link = fmt::format("socket:[{}]", socket.inode);
-  std::error_code failure;
-  for (std::filesystem::directory_iterator entry("/proc", failure), end; !failure && entry != end;
-       entry.increment(failure)) {
-    const std::string pid = entry->path().filename().string();
-    const auto number = parse_integer<int>(pid);
-    if (!number) continue;
-    MESH_TRY(held, holds(entry->path(), link));
-    if (!held) continue;
-    std::ifstream in(entry->path() / "comm");
-    std::string name;
-    std::getline(in, name);
-    return PortHolder{fmt::format("{} (pid {})", name.empty() ? "a process" : name, pid), *number};
-  }
-  if (is_resource_shortage(failure.value())) return io_error("/proc", failure.value());
-  return PortHolder{fmt::format("a process of uid {}", socket.uid)};
+  return {};
 }
 
 }  // namespace
 
+Result<std::vector<std::optional<PortHolder>>> find_port_holders(std::span<const PortQuery> ports) {
+  FoundSockets sockets(ports.size());
+  for (const PortProtocol protocol : {PortProtocol::Tcp, PortProtocol::Udp}) MESH_TRY_STATUS(find_sockets(protocol, ports, sockets));
+  std::set<std::uint64_t> inodes;
+  for (const auto& socket : sockets)
+    if (socket) inodes.insert(socket->inode);
+  MESH_TRY(processes, find_socket_processes(std::move(inodes)));
+  std::vector<std::optional<PortHolder>> holders(ports.size());
+  for (std::size_t i = 0; i < ports.size(); ++i) {
+    if (!sockets[i]) continue;
+    const auto found = processes.find(sockets[i]->inode);
+    holders[i] = found == processes.end() ? PortHolder{fmt::format("a process of uid {}", sockets[i]->uid)}
+                                          : PortHolder{fmt::format("{} (pid {})", found->second.name, found->second.pid), found->second.pid};
+  }
+  return holders;
+}
+
 Result<std::optional<PortHolder>> find_port_holder(PortProtocol protocol, const Address& where) {
-  MESH_TRY(socket, find_socket(protocol, where));
-  if (!socket) return std::optional<PortHolder>();
-  MESH_TRY(holder, find_process(*socket));
-  return std::optional(std::move(holder));
+  MESH_TRY(holders, find_port_holders(std::array{PortQuery{protocol, where}}));
+  return std::move(holders[0]);
 }
 
 std::optional<std::string> port_owner(PortProtocol protocol, const Address& where) {

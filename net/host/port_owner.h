@@ -1,7 +1,8 @@
-// Who holds a port, for the message of a failed bind. Blocking reads of /proc, some milliseconds: start-up errors only.
+// Who holds a port, for `doctor` and the message of a failed bind. Blocking reads of /proc.
 #pragma once
 
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -23,6 +24,13 @@ struct PortHolder {
 };
 // Like port_owner(), but fails if this process lacks the resources to find out.
 [[nodiscard]] Result<std::optional<PortHolder>> find_port_holder(PortProtocol protocol, const Address& where);
+
+struct PortQuery {
+  PortProtocol protocol = PortProtocol::Tcp;
+  Address where;
+};
+// One result for each port, at about the cost of one.
+[[nodiscard]] Result<std::vector<std::optional<PortHolder>>> find_port_holders(std::span<const PortQuery> ports);
 
 // The local and remote address of each of this user's connected UDP sockets.
 [[nodiscard]] std::vector<std::pair<Address, Address>> connected_udp_sockets(std::uint32_t uid);

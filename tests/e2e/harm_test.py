@@ -84,6 +84,11 @@ class Harm:
         wait_until(f"no problem matches {pattern}",
                    lambda: not re.search(pattern, json.dumps(self.problems())), 120, pause=1)
 
+    def expect_finding(self, host, pattern):
+        command = [host.programs.meshctl, "doctor", "--address", host.socket]
+        _, text, errors = host.host.run(command, check=False)
+        expect(re.search(pattern, text, re.S), f"doctor omits {pattern}: {text}{errors}")
+
     def firewall(self, host, rule):
         chain = f"chain input {{ type filter hook input priority 0; {rule}; }}"
         host.host.run(["nft", f"table inet harm {{ {chain}; }}"])
@@ -149,8 +154,7 @@ class Harm:
         self.backend.ctl("reload")
         caller = self.call(self.caller, "http://bank.mesh/")
         problem = self.await_problem("external server bank.example.*expired")
-        text = self.backend.ctl("doctor", check=False)
-        expect(re.search("service-tls.*bank.example.*expired", text, re.S), text)
+        self.expect_finding(self.backend, "service-tls.*bank.example.*expired")
         caller.stop()
         self.backend.remove_service_file("bank")
         self.backend.ctl("reload")
@@ -200,7 +204,7 @@ class Harm:
         self.firewall(self.caller, "tcp dport 8000 drop")
         try:
             problem = self.await_problem("allow TCP port 8000")
-            expect("allow TCP port 8000" in self.caller.ctl("doctor", check=False), "doctor omits it")
+            self.expect_finding(self.caller, "allow TCP port 8000")
         finally:
             self.open_firewall(self.caller)
         self.await_no_problem("allow TCP port 8000")
