@@ -14,9 +14,9 @@ case $0 in /*) script_path=$0 ;; *) script_path=$PWD/$0 ;; esac
 jobs=$(nproc)
 cd "$root" || exit 1
 
-# Cached objects are shared by checkouts at the same depth, precompiled headers by all targets too: these differ in nothing but
-# the include path of a folder of their own. CCACHE_DEPEND: what is not cached is not read twice.
-export CCACHE_DEPEND=1 CCACHE_BASEDIR=$root CCACHE_NOHASHDIR=1 CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_IGNOREOPTIONS='-I*'
+# Each checkout has its own cache entries, because precompiled headers and unity sources contain its path. Its targets share a
+# precompiled header, since they differ only in an include path. CCACHE_DEPEND saves a run of the preprocessor.
+export CCACHE_NAMESPACE=$root CCACHE_DEPEND=1 CCACHE_NOHASHDIR=1 CCACHE_SLOPPINESS=pch_defines,time_macros CCACHE_IGNOREOPTIONS='-I*'
 
 # What meson.build does not say to the sanitizers: where a finding came from, and two more checks.
 export UBSAN_OPTIONS=print_stacktrace=1 ASAN_OPTIONS=detect_stack_use_after_return=1:strict_string_checks=1
