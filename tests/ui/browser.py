@@ -5,7 +5,7 @@ import shutil
 import sys
 
 from selenium import webdriver
-from selenium.common.exceptions import StaleElementReferenceException
+from selenium.common.exceptions import ElementClickInterceptedException, StaleElementReferenceException
 from selenium.webdriver import ActionChains, Keys
 from selenium.webdriver.chrome.service import Service
 
@@ -23,13 +23,19 @@ const find = (root) => [...root.querySelectorAll(selector)].find((each) =>
   && each.ariaDisabled !== 'true' && (!row || each.closest('tr, li')?.textContent.includes(row)));
 return find(scope) ?? (scope.open ? null : find(document));
 """
-# A status update can disable a button between finding and activating it.
+# A live update can disable, move or replace an element between finding and activating it. A click that lands
+# elsewhere is canceled.
 WATCH_CLICK = """
 const element = arguments[0];
 window.clickIgnored = false;
-element.addEventListener('click', () => window.clickIgnored = element.ariaDisabled === 'true',
-                         {capture: true, once: true});
+window.watchClick = (event) => {
+  const missed = !element.contains(event.target);
+  if (missed) event.preventDefault(), event.stopPropagation();
+  window.clickIgnored = missed || element.ariaDisabled === 'true';
+};
+window.addEventListener('click', window.watchClick, {capture: true, once: true});
 """
+END_WATCH = "window.removeEventListener('click', window.watchClick, true); return window.clickIgnored"
 AXE = """
 axe.run({runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa'], preload: false,
          resultTypes: ['violations']}).then(({violations}) => arguments[0](
@@ -114,10 +120,11 @@ class Browser:
                     self.press(Keys.ENTER)
                 else:
                     element.click()
-            except StaleElementReferenceException:  # a live update replaced it
-                return False
-            return not self.run("return window.clickIgnored")
-        wait_until(f"activating {name!r}", activate, 45)
+            finally:
+                ignored = self.run(END_WATCH)
+            return not ignored
+        wait_until(f"activating {name!r}", activate, 45,
+                   tolerate=(StaleElementReferenceException, ElementClickInterceptedException))
 
     def fill(self, label, text):
         element = self.find("input, textarea", label)
