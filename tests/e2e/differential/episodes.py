@@ -14,6 +14,7 @@ from networks.testbed import paused
 
 PROTOCOLS = ("tcp", "http1", "http2")  # also the names of the services
 SILENCE_SECONDS_MAX = 10
+BYTES_PER_SECOND_MIN = 10e6  # for all calls together; the link and both ends are Python on a shared machine
 LEAD_SECONDS = 1.5  # before the first trouble
 GAPS = {"gap": BOTH_WAYS, "gap of requests": OUTWARD, "gap of responses": INWARD}
 
@@ -56,6 +57,8 @@ class Episode:
 
     def play(self, bed, patience):
         bed.link.set(**self.link)
+        calls = [call for client in self.clients for call in client.calls]
+        patience += sum(call.upload + call.size for call in calls) / BYTES_PER_SECOND_MIN
         return bed.play(self.clients, *(trouble.happen(bed) for trouble in self.troubles), patience=patience)
 
     def add_trouble(self, *kinds):
