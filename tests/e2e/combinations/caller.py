@@ -7,6 +7,7 @@ ADDRESS-FILE holds the address that captured kinds dial, and may change.
 
 import asyncio
 import concurrent.futures
+import contextlib
 import itertools
 import random
 import re
@@ -124,7 +125,8 @@ class WebSocketLink(Link):
 
     async def disconnect(self):
         if self.connection:
-            await self.connection.close()
+            with contextlib.suppress(websockets.ConnectionClosed):  # the connection broke after the last call
+                await self.connection.close()
 
 
 class UdpLink(Link, asyncio.DatagramProtocol):
