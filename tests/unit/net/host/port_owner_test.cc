@@ -29,7 +29,8 @@ TEST_CASE("one search names the holder of each port") {
   Bound foreign(PortProtocol::Tcp);
   const pid_t child = fork();
   REQUIRE(child >= 0);
-  if (child == 0) _exit(static_cast<int>(sleep(60)));
+  if (child == 0) _exit(raise(SIGSTOP));
+  REQUIRE_EQ(waitpid(child, nullptr, WUNTRACED), child);
   foreign.fd = UniqueFd();
   const Bound tcp(PortProtocol::Tcp);
   const Bound udp(PortProtocol::Udp);
