@@ -3,6 +3,7 @@
 
 import base64
 import json
+import shutil
 import textwrap
 
 from repository_hosts import PACKAGING, AptHost, DnfHost, RepositoryCase, key, main, release
@@ -18,6 +19,8 @@ class Provisioning:
         self.host = self.Host()
         self.host.fake("meshctl")
         self.host.fake("systemctl")
+        # The host's private /var may hide the checkout.
+        shutil.copytree(PACKAGING / "ansible/roles", self.host.home / "roles")
 
     def play(self, *options, parts=("platform", "repository", "install"), fails=False, **variables):
         tasks = [{"import_role": {"name": "meshd", "tasks_from": name}} for name in parts]

@@ -105,8 +105,7 @@ class Host:
     def run(self, *command, fails=False):
         environment = {"HOME": self.home, "LC_ALL": "C.UTF-8",
                        "PATH": f"{self.home}/bin:/usr/bin:/bin:/usr/sbin:/sbin",
-                       "ANSIBLE_PIPELINING": "1", "ANSIBLE_REMOTE_TMP": self.home / "tmp",
-                       "ANSIBLE_ROLES_PATH": PACKAGING / "ansible/roles"}
+                       "ANSIBLE_PIPELINING": "1", "ANSIBLE_REMOTE_TMP": self.home / "tmp"}
         return run("unshare", "--mount", "sh", "-ec", ISOLATE, "sh", *command, fails=fails, cwd=self.home,
                    env=environment)
 
