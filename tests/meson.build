@@ -277,16 +277,18 @@ test('e2e_operations_teams', requires, args: [needs_bpf, '--', files('operations
   '--minimize-minutes', '0', '--trace'], depends: e2e_programs, suite: 'e2e', timeout: 300)
 test('operations_model', find_program('operations/model_test.py'))
 
+# The runner gives the suite 'steady' priority, because the mesh would report starved applications as slow.
 incidents = [needs_bpf, '--', files('incidents/incidents_test.py'), build_root]
-test('e2e_incident', requires, args: [incidents, '--only', 'TCP service without a check'], depends: e2e_programs, suite: 'e2e',
-  timeout: 300)
+test('e2e_incident', requires, args: [incidents, '--only', 'TCP service without a check'], depends: e2e_programs,
+  suite: ['e2e', 'steady'], timeout: 300)
+steady = ['e2e', 'full', 'steady']
 foreach part : ['1', '2', '3', '4']
-  test('e2e_incidents_' + part, requires, args: [incidents, '--part', part + '/4'], depends: e2e_programs, suite: ['e2e', 'full'],
+  test('e2e_incidents_' + part, requires, args: [incidents, '--part', part + '/4'], depends: e2e_programs, suite: steady,
     timeout: 1800)
   test('e2e_wide_incidents_' + part, requires, args: [incidents, '--wide', '--part', part + '/4'], depends: e2e_programs,
-    suite: ['e2e', 'full'], timeout: 1800, is_parallel: get_option('b_sanitize') == 'none')  # with sanitizers, one wide mesh needs a core
+    suite: steady, timeout: 1800, is_parallel: get_option('b_sanitize') == 'none')  # with sanitizers, one wide mesh needs a core
 endforeach
-test('e2e_no_false_alarms', requires, args: [incidents, '--wide', '--healthy-minutes', '3'], depends: e2e_programs, suite: ['e2e', 'full'],
+test('e2e_no_false_alarms', requires, args: [incidents, '--wide', '--healthy-minutes', '3'], depends: e2e_programs, suite: steady,
   timeout: 600, is_parallel: get_option('optimization') == '2')
 
 test('mbedtls_download', find_program('e2e/mbedtls_download_test.py'), suite: 'e2e', timeout: 60)

@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -11,6 +12,7 @@ from pathlib import Path
 
 import line_coverage
 import suite
+from running import STEADY_NICENESS, RunningTest
 from schedule import Schedule, read_costs
 
 PROJECT = """project('sample', 'c')
@@ -29,6 +31,7 @@ while time.process_time() < 0.3: pass
 print(os.getpid(), flush=True)
 time.sleep(100)' | head -n 1 >orphan.pid
 """
+MAY_RAISE_PRIORITY = subprocess.getoutput("nice -n -40 nice") == "-20"
 
 
 class RunnerTest(unittest.TestCase):
@@ -107,6 +110,15 @@ class RunnerTest(unittest.TestCase):
         results = json.loads((self.root / "build/test-results.json").read_text())
         self.assertGreaterEqual(results["orphans"]["cpu"], 0.3)
         self.assertFalse(Path("/proc", (self.root / "build/orphan.pid").read_text().strip()).exists())
+
+    @unittest.skipUnless(MAY_RAISE_PRIORITY, "needs the right to raise a priority")
+    def test_only_a_steady_test_gets_priority(self):
+        for suites, niceness in (({"steady"}, STEADY_NICENESS), ({"e2e"}, os.nice(0))):
+            test = suite.Test("waits", ["sleep", "100"], {}, suites, 100, False, [])
+            running = RunningTest(test, self.root, self.root / "logs")
+            self.addCleanup(running.process.wait)
+            self.addCleanup(running.signal_group, signal.SIGKILL)
+            self.assertEqual(os.getpriority(os.PRIO_PGRP, running.process.pid), niceness)
 
     def test_under_pressure_only_one_test_runs(self):
         tests = [suite.Test(name, [], {}, set(), 1, False, []) for name in "ab"]

@@ -12,6 +12,7 @@ import pressure
 REAPER = Path(__file__).resolve().with_name("reaper.py")
 EXIT_SKIPPED = 77
 CLEANUP_SECONDS = 60  # after SIGTERM, to stop daemons and remove namespaces
+STEADY_NICENESS = -10
 TIME_SCALE = os.environ.get("MESH_TEST_TIME_SCALE") or "3"
 
 
@@ -22,6 +23,13 @@ def system_python_folder(build):
     with contextlib.suppress(FileExistsError):
         (folder / "python3").symlink_to("/usr/bin/python3")
     return folder
+
+
+def raise_priority(leader):
+    """Needs root. With autogroups, the kernel divides the processors among sessions before processes."""
+    with contextlib.suppress(OSError):
+        os.setpriority(os.PRIO_PGRP, leader, STEADY_NICENESS)
+        Path(f"/proc/{leader}/autogroup").write_text(str(STEADY_NICENESS))
 
 
 class RunningTest:
@@ -40,6 +48,8 @@ class RunningTest:
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(command, cwd=build, env=environment, stdout=log, stderr=log,
                                             stdin=subprocess.DEVNULL, start_new_session=True)
+        if "steady" in test.suites:
+            raise_priority(self.process.pid)
 
     @property
     def seconds(self):
