@@ -24,9 +24,11 @@ import ssl
 import struct
 import sys
 import time
+from pathlib import Path
 
 CALL_SECONDS = 4
 RECONNECT_SECONDS = 3
+POLL_SECONDS = 0.5
 # A well-formed token that no key verifies.
 JWT = ".".join(base64.urlsafe_b64encode(part).decode().rstrip("=")
                for part in (b'{"alg":"EdDSA","kid":"retired"}', b'{"sub":"shop"}', bytes(64)))
@@ -148,7 +150,10 @@ class Application:
         await succeeds(port, path, CALL_SECONDS)
 
     async def follow(self, faults):
+        changed = asyncio.Event()
+        asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, changed.set)
         while True:
+            changed.clear()
             had_tls = self.fault.get("tls")
             with open(faults) as text:
                 self.fault = json.load(text).get(self.plan["id"], {})
@@ -160,7 +165,8 @@ class Application:
                 self.server = None
             elif not down and not self.server:
                 self.server = await self.listen()
-            await asyncio.sleep(0.5)
+            settled = "cycle" not in self.fault and (down or self.server)
+            await (changed.wait() if settled else asyncio.sleep(POLL_SECONDS))
 
     async def generate_load(self):
         while True:
@@ -208,11 +214,26 @@ async def main(plan, parent):
     await asyncio.gather(application.follow(sys.argv[1]), application.generate_load())
 
 
+def announce_changes(path, children):
+    """One process polls the file for all, because idle applications should cost no CPU time."""
+    known = None
+    while True:
+        text = Path(path).read_text()
+        if text != known:
+            for child in children:
+                os.kill(child, signal.SIGUSR1)
+        known = text
+        time.sleep(POLL_SECONDS)
+
+
 # The mesh identifies callers by user, so each application is a process. All exit when this pipe closes.
 read_end, write_end = os.pipe()
+signal.signal(signal.SIGUSR1, signal.SIG_IGN)  # until an application is ready for it
+applications = []
 for instance in json.loads(sys.argv[2]):
-    if os.fork() == 0:
+    if (pid := os.fork()) == 0:
         os.close(write_end)
         os.setuid(instance["uid"])
         asyncio.run(main(instance, read_end))
-signal.pause()
+    applications.append(pid)
+announce_changes(sys.argv[1], applications)
