@@ -28,6 +28,11 @@ def summary(problems):
     return " | ".join(f"{problem['Title']}: {problem['Cause']}" for problem in problems) or "no problem"
 
 
+def is_slowness(problem):
+    """Slow calls that wait for a frozen service have the kind "errors"."""
+    return problem["Kind"] == "slow" or "stopped responding on its open connections" in problem["Cause"]
+
+
 def names_causes(problems, causes):
     texts = [f"{problem['Title']} {problem['Cause']}" for problem in problems[:len(causes)]]
     return len(texts) == len(causes) and any(
@@ -62,13 +67,13 @@ class Investigation:
         def slowness_recurs():
             """A busy machine can delay calls at any time, which makes the planted fault a recurrence."""
             problems = self.mesh.problems()["Problems"]
-            return problems and all(one["Kind"] == "slow" and "lasted or recurred" in str(one["Evidence"])
+            return problems and all(is_slowness(one) and "lasted or recurred" in str(one["Evidence"])
                                     for one in problems)
         try:
             wait_until("calm", lambda: calm() or slowness_recurs(), seconds, 1)
             wait_until("calm", calm, max(seconds, RECURRENCE_SECONDS), 1)
         except Failed:
-            raise Failed(f"the list does not clear: {summary(self.mesh.problems()['Problems'])}") from None
+            raise Failed(f"the list does not clear: {json.dumps(self.mesh.problems())}") from None
 
     def await_baseline(self, incident):
         """A fault that follows another too closely is a recurrence, which takes longer to clear."""
