@@ -54,6 +54,13 @@ class Application(asyncio.DatagramProtocol):
         os.chmod(path, 0o666)
         return server
 
+    async def listen_in_range(self, serve):
+        """A listener keeps its port if its client's host vanishes without closing the connection."""
+        for port in itertools.islice(self.ports, len(self.kind.range)):
+            with contextlib.suppress(OSError):
+                return await self.listen(serve, port), port
+        raise RuntimeError(f"{self.kind.name} has no free port")
+
     async def start_tcp(self):
         self.servers = [await self.listen(self.serve_lines, port)
                         for port in (self.kind.port, *self.kind.range[:1])]
@@ -66,7 +73,7 @@ class Application(asyncio.DatagramProtocol):
         with contextlib.ExitStack() as listeners:
             while line := await reader.readline():
                 if line == b"port\n":
-                    listener = await self.listen(serve_once, port := next(self.ports))
+                    listener, port = await self.listen_in_range(serve_once)
                     listeners.callback(listener.close)
                     writer.write(b"%d\n" % port)
                 else:
