@@ -2,9 +2,19 @@ project('meshd', 'cpp', 'c',
   version: '0.5.0',
   license: 'Apache-2.0',
   meson_version: '>=1.0',
-  default_options: ['cpp_std=c++20', 'c_std=c11', 'warning_level=2', 'buildtype=debugoptimized', 'b_pch=true', 'b_ndebug=false'])
+  default_options: ['warning_level=2', 'buildtype=debugoptimized', 'b_pch=true', 'b_ndebug=false'])
 
 cpp = meson.get_compiler('cpp')
+
+# The arm64 packages use the newest cross compiler that conda-forge has.
+gcc_min = meson.is_cross_build() ? 15 : 16
+if cpp.version().version_compare('<@0@'.format(cpp.get_id() == 'clang' ? 22 : gcc_min))
+  error('meshd needs GCC @0@ or clang 22, not @1@ @2@'.format(gcc_min, cpp.get_id(), cpp.version()))
+endif
+# The options cpp_std and c_std of Debian 12's meson do not know these standards.
+cpp_standard = '-std=c++23'
+add_project_arguments(cpp_standard, language: 'cpp')
+add_project_arguments('-std=c23', language: 'c')
 
 add_project_arguments(cpp.get_supported_arguments([
   '-Wconversion', '-Wshadow', '-Wnon-virtual-dtor', '-Woverloaded-virtual', '-Wimplicit-fallthrough',

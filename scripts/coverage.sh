@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154  # toolchain.sh sets $clang_version
 # Line coverage for scripts/test --coverage. The counters are in mapped files, so a killed daemon loses none.
 
 configure_coverage() {
@@ -23,7 +23,7 @@ report_coverage() {
   local objects
   mapfile -t objects < <(find "$1"/{cli,daemon,tests} -name node_modules -prune -o -type f -executable \
     \( -name 'mesh*' ! -name meshd-idle -o -name 'unit_*' -o -name sim -o -name replay \) -printf '--object\n%p\n')
-  llvm-profdata merge --sparse --output="$1/coverage.profdata" "$2"/*.profraw &&
-    llvm-cov export --format=lcov --skip-functions --instr-profile="$1/coverage.profdata" "${objects[@]:1}" |
+  "llvm-profdata-$clang_version" merge --sparse --output="$1/coverage.profdata" "$2"/*.profraw &&
+    "llvm-cov-$clang_version" export --format=lcov --skip-functions --instr-profile="$1/coverage.profdata" "${objects[@]:1}" |
     python3 -B tests/runner/line_coverage.py "$1/uncovered.txt"
 }

@@ -57,6 +57,8 @@ finish() {
 
 # shellcheck source=scripts/host.sh
 . "$root/scripts/host.sh"
+# shellcheck source=scripts/toolchain.sh
+. "$root/scripts/toolchain.sh"
 # shellcheck source=scripts/lock.sh
 . "$root/scripts/lock.sh"
 
@@ -106,8 +108,8 @@ build_option() {
 choose_ui() {
   local why=
   [[ " ${meson_options[*]}" != *" -Dui="* ]] || return 0
-  if ! command -v npm >/dev/null; then
-    why="npm is not installed"
+  if ! command -v npm >/dev/null || ! has_tool node; then
+    why="it needs npm and Node.js ${tool_versions[node]}"
   elif $offline && ! cmp -s agent/ui/package-lock.json "$1/agent/ui/bundle/node_modules/.installed"; then
     why="--offline is set"
   fi
@@ -116,17 +118,20 @@ choose_ui() {
 }
 
 # configure FOLDER C-COMPILER C++-COMPILER OPTION...: a meson build folder, with ccache and mold where present. It is configured
-# again if the options change, or the optional packages that meson looks for.
+# again if the compiler or the options change, or the optional packages that meson looks for.
 configure() {
-  local folder=$1 cc=$2 cxx=$3 cache= again=() lacking settings
+  local folder=$1 cc=$2 cxx=$3 cache= again=() lacking settings compilers
   shift 3
   set -- "$@" "${meson_options[@]}"
+  require_tools g++ python3
   settings="$* $(missing_packages unit)"
+  compilers="$cxx $(installed_version g++)"
+  [ "$(cat "$folder/compilers" 2>/dev/null)" = "$compilers" ] || rm -rf "$folder/meson-private" "$folder/build.ninja"
   if [ -f "$folder/build.ninja" ]; then
     [ "$(cat "$folder/settings" 2>/dev/null)" != "$settings" ] || return 0
     again=(--reconfigure)
   fi
-  if lacking=$(unmet has:meson has:ninja "has:$cxx"); then die "the build needs $lacking; see [build] in scripts/packages"; fi
+  if lacking=$(unmet has:meson has:ninja "has:${cxx%% *}"); then die "the build needs $lacking; see [build] in scripts/packages"; fi
   command -v ccache >/dev/null && cache='ccache '
   command -v mold >/dev/null && export CC_LD=mold CXX_LD=mold
   mkdir -p build
@@ -136,6 +141,7 @@ configure() {
     return 1
   }
   printf '%s' "$settings" >"$folder/settings"
+  printf '%s' "$compilers" >"$folder/compilers"
 }
 
 # release FOLDER OPTION...: the same for optimised programs, without the unit tests, which need packages of their own. At -O3
@@ -147,12 +153,9 @@ release() {
     -Dcpp_args="-Wno-maybe-uninitialized -Wno-array-bounds" "$@"
 }
 
-# quick FOLDER OPTION...: the same for the build that compiles fastest. Warnings are errors only with Debian 12's
-# clang, so that a new warning in a later version does not stop a user's build.
+# quick FOLDER OPTION...: the same for the build that compiles fastest.
 quick() {
-  local werror=false
-  [[ $(clang++ -dumpversion 2>/dev/null) != 14.* ]] || werror=true
-  configure "$1" clang clang++ -Dquick=true -Doptimization=0 -Db_sanitize=none -Db_staticpic=false -Dwerror=$werror \
+  with_clang configure "$1" -Dquick=true -Doptimization=0 -Db_sanitize=none -Db_staticpic=false \
     -Dc_args= -Dcpp_args= "${@:2}"
 }
 
@@ -193,10 +196,12 @@ declare -gA release_commits=(
   [0.4.0]=b9b1440de46a21feb937d611cb4ea86bab8eda13
 )
 
+debian_first=/usr/bin:$PATH  # the releases were written for Debian's compilers and Python
+
 # build_commit FOLDER REF TARGET...: builds programs of another commit in FOLDER, with its own scripts and without
 # the web UI. Prints their build folder.
 build_commit() {
-  local tree=$1 ref=$2 commit options=
+  local tree=$1 ref=$2 commit options= path=$PATH
   shift 2
   packages previous >&2
   commit=$(git rev-parse --verify --quiet "$ref^{commit}") || die "$ref is not in this repository; fetch its full history"
@@ -206,8 +211,9 @@ build_commit() {
     printf '%s' "$commit" >"$tree/commit"
   fi
   if grep -q "^option('ui'" "$tree/source/meson_options.txt"; then options=-Dui=disabled; fi
+  [ -f "$tree/source/scripts/toolchain.sh" ] || path=$debian_first
   # Older commits would download whatever Debian has today.
-  (lock_machine build; MBEDTLS_SOURCE=${MBEDTLS_SOURCE:-$(net/mbedtls/download.py)} bash -c '. "$0" && release build/release $1 && build build/release "${@:2}"' "$tree/source/scripts/lib.sh" "$options" "$@") >&2 ||
+  (lock_machine build; MBEDTLS_SOURCE=${MBEDTLS_SOURCE:-$(net/mbedtls/download.py)} PATH=$path bash -c '. "$0" && release build/release $1 && build build/release "${@:2}"' "$tree/source/scripts/lib.sh" "$options" "$@") >&2 ||
     die "$ref does not build"
   echo "$tree/source/build/release"
 }
@@ -221,7 +227,7 @@ package_release() {
   if [ ! -f "$tree/build/dist/SHA256SUMS" ]; then
     [ -d "$tree" ] || git clone --quiet --no-checkout --no-hardlinks "$root" "$tree" || die "cannot copy the repository"
     git -C "$tree" checkout --quiet --detach "${release_commits[$1]}" || die "$1 is not in this repository; fetch its full history"
-    (lock_machine build && MBEDTLS_SOURCE=pinned "$tree/packaging/release" --no-profile --arch "$host_arch") >&2 ||
+    (lock_machine build && MBEDTLS_SOURCE=pinned PATH=$debian_first "$tree/packaging/release" --no-profile --arch "$host_arch") >&2 ||
       die "the packages of $1 do not build"
   fi
   echo "$tree/build/dist"

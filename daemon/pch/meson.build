@@ -5,7 +5,7 @@ if not get_option('quick')
 endif
 
 # clang rejects the header in a unit whose language options differ from these.
-pch_command = [cpp.cmd_array(), get_option('cpp_args'), '-std=c++20', '-pthread', '-D_FILE_OFFSET_BITS=64', '-D_GLIBCXX_ASSERTIONS',
+pch_command = [cpp.cmd_array(), get_option('cpp_args'), cpp_standard, '-pthread', '-D_FILE_OFFSET_BITS=64', '-D_GLIBCXX_ASSERTIONS',
   clang_pch_args, get_option('b_sanitize') == 'thread' ? '-fsanitize=thread' : [],
   get_option('dcheck') ? '-DMESH_DCHECK' : [], get_option('b_staticpic') ? '-fPIC' : [], '-I@SOURCE_ROOT@',
   '-MD', '-MQ', '@OUTPUT@', '-MF', '@DEPFILE@', '-o', '@OUTPUT@', '-x', 'c++-header', '-c', '@INPUT@']

@@ -1,5 +1,5 @@
-# meshd-steer. The program for the kernel is compiled by clang whatever compiles the rest: GCC 12 has no bpf target here.
-clang_bpf = find_program('clang')
+# meshd-steer. The program for the kernel is compiled by clang whatever compiles the rest.
+clang_bpf = find_program('clang-22', 'clang')
 libbpf = dependency('libbpf')
 bpf_headers = '/usr/include' / build_machine.cpu_family() + '-linux-gnu'  # asm/types.h in Debian
 steer_built_in = []
@@ -9,7 +9,7 @@ foreach name, source : {'program': ['bpf/steer.bpf.c', []], 'capture': ['bpf/cap
   function = 'built_in_' + name
   # -mcpu=v1: later instruction sets spill 32-bit registers, which old verifiers reject (stack.bpf.h).
   compiled = custom_target(name + '_bpf', input: source[0], output: name + '.bpf.o', depfile: name + '.bpf.d',
-    command: [clang_bpf, '-target', 'bpf', '-O2', '-g', '-Wall', '-Wextra', '-Werror', '-I' + bpf_headers,
+    command: [clang_bpf, '-target', 'bpf', '-std=gnu23', '-O2', '-g', '-Wall', '-Wextra', '-Werror', '-I' + bpf_headers,
               '-mcpu=v1', '-I' + meson.project_source_root(), source[1],
               '-MD', '-MF', '@DEPFILE@', '-MT', '@OUTPUT@', '-c', '@INPUT@', '-o', '@OUTPUT@'])
   steer_built_in += custom_target(name + '_built_in', input: compiled, output: function + '.cc',

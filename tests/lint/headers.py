@@ -47,7 +47,7 @@ NAMES = {
 }
 
 PACKAGES = ["fmt", "libuv", "libnghttp2", "RapidJSON", "yaml-cpp", "libxxhash", "rocksdb"]
-FLAGS = ["-std=c++20", "-Wall", "-Wextra", "-Wconversion", "-Wno-sign-conversion", "-Wshadow", "-Werror", "-D_FILE_OFFSET_BITS=64"]
+FLAGS = ["-std=c++23", "-Wall", "-Wextra", "-Wconversion", "-Wno-sign-conversion", "-Wshadow", "-Werror", "-D_FILE_OFFSET_BITS=64"]
 
 
 def _package_flags():

@@ -1,4 +1,4 @@
-python = import('python').find_installation('python3')
+python = find_program('python3')
 lint = files('lint.py')
 foreach rule : ['layers', 'limits', 'calls', 'messages', 'texts', 'unity', 'patterns', 'docs', 'releases', 'diagnosis', 'headers']
   test('lint_' + rule, python, args: [lint, '--cache', meson.current_build_dir() / 'headers', '--build', meson.project_build_root(), rule],

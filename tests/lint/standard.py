@@ -15,9 +15,9 @@ from pathlib import Path
 
 RELEASE = "3111cf2a"
 SKIPPED = 77
-PROGRAMS = {"clang-format": "clang-format-19"}
+PROGRAMS = {"clang-format": "clang-format-19", "clang-tidy": "clang-tidy-22"}
 TIDY_UNITS = ["tests/fuzz/", "tests/", "bench/", "packaging/"]  # everything else is one more unit
-CXX_FLAGS = ["-std=c++20", "-w", "-D_FILE_OFFSET_BITS=64", "-include", "base/pch/pch.h"]
+CXX_FLAGS = ["-std=c++23", "-w", "-D_FILE_OFFSET_BITS=64", "-include", "base/pch/pch.h"]
 
 
 def git(root, *words):
@@ -93,11 +93,13 @@ def mbedtls_flags(build):
 
 def clang_tidy(root, files, build, scratch):
     only_new = json.dumps([{"name": f"/{path}"} for path in files])
+    gcc = Path(subprocess.check_output(["g++", "-print-libgcc-file-name"], text=True)).parent
     for number, unit in enumerate(tidy_units(files)):
         source = scratch / f"unit{number}.cc"
         source.write_text("".join(include_in_unit(*each) for each in enumerate(unit)))
-        yield ["clang-tidy", "--quiet", "--config-file=.clang-tidy", f"--line-filter={only_new}", source,
-               "--", f"-I{root}", *mbedtls_flags(build), *CXX_FLAGS, *build_defines(build)]
+        yield [PROGRAMS["clang-tidy"], "--quiet", "--config-file=.clang-tidy", f"--line-filter={only_new}",
+               source, "--", f"-I{root}", f"--gcc-install-dir={gcc}", *mbedtls_flags(build), *CXX_FLAGS,
+               *build_defines(build)]
 
 
 def mypy(root, files, build, scratch):
