@@ -30,11 +30,12 @@ copy_network_settings() {
 
 # The first process of in_tree's namespaces. When it exits, all other processes and the mounts go with it.
 enter_tree() {
-  local tree=$1 name environment=(HOME=/root LANG=C.UTF-8 PATH=/usr/sbin:/usr/bin:/sbin:/bin
-    NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt)
-  shift
+  local tree=$1 bundle=/etc/ssl/certs/ca-certificates.crt name
+  local environment=(HOME=/root LANG=C.UTF-8 "PATH=$2:/usr/sbin:/usr/bin:/sbin:/bin"
+    "NODE_EXTRA_CA_CERTS=$bundle" "SSL_CERT_FILE=$bundle" "PIP_CERT=$bundle")
+  shift 2
   set -e
-  for name in http_proxy https_proxy no_proxy npm_config_registry MESHD_DEBIAN_MIRROR; do
+  for name in http_proxy https_proxy no_proxy npm_config_registry PIP_INDEX_URL MESHD_DEBIAN_MIRROR; do
     [ -z "${!name-}" ] || environment+=("$name=${!name}")
   done
   mount --bind "$tree" "$tree"
@@ -58,11 +59,13 @@ enter_tree() {
 }
 
 # in_tree FOLDER [--share PATH]... COMMAND...: runs the command as root, with a clean environment and separate PID
-# and mount namespaces. A shared file or folder has the same absolute path inside.
+# and mount namespaces. A shared file or folder has the same absolute path inside. The tree gets the programs of
+# scripts/toolchain, because Debian's are too old, and the host's micromamba.
 in_tree() {
-  local status
-  copy_network_settings "$1" || return
-  unshare --mount --pid --fork --kill-child bash -c "$(declare -f enter_tree); enter_tree \"\$@\"" bash "$@" </dev/null &
+  local status tools
+  tools=$(scripts/toolchain) && install "$(command -v micromamba)" "$1/usr/bin" && copy_network_settings "$1" || return
+  unshare --mount --pid --fork --kill-child bash -c "$(declare -f enter_tree); enter_tree \"\$@\"" bash \
+    "$1" "$tools" --share "${tools%/bin}" "${@:2}" </dev/null &
   trap 'kill -KILL $!; wait $!; exit 1' INT TERM HUP
   wait $!
   status=$?

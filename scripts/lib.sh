@@ -135,7 +135,9 @@ configure() {
   command -v ccache >/dev/null && cache='ccache '
   command -v mold >/dev/null && export CC_LD=mold CXX_LD=mold
   mkdir -p build
-  CC="$cache$cc" CXX="$cache$cxx" meson setup "${again[@]}" "$folder" -Dui=enabled -Dwerror=true -Dbuildtype=debug -Doptimization=g -Ddcheck=true \
+  # The dynamic linker may know only the distribution's older libstdc++ and sanitizers.
+  LDFLAGS="${LDFLAGS-} -Wl,--disable-new-dtags,-rpath,$(folder_of_gcc libstdc++.so)" CC="$cache$cc" CXX="$cache$cxx" \
+    meson setup "${again[@]}" "$folder" -Dui=enabled -Dwerror=true -Dbuildtype=debug -Doptimization=g -Ddcheck=true \
     -Db_sanitize=address,undefined -Ddebug=false "$@" >"$folder.setup.log" 2>&1 || {
     tail -n 30 "$folder.setup.log" >&2
     return 1
@@ -145,7 +147,7 @@ configure() {
 }
 
 # release FOLDER OPTION...: the same for optimised programs, without the unit tests, which need packages of their own. At -O3
-# GCC 12 takes parts of variants for uninitialised.
+# GCC takes parts of variants for uninitialised.
 release() {
   local folder=$1
   shift

@@ -15,7 +15,7 @@ SOURCE_FIELDS = "${Package} ${source:Package} ${source:Version}"
 # By Debian source package: the license under which we use the library. A new one must be reviewed and added.
 LICENSES = {
     "bzip2": "bzip2-1.0.6", "cli11": "BSD-3-Clause", "elfutils": "LGPL-3.0-or-later", "fmtlib": "MIT",
-    "gcc-12": "GPL-3.0-or-later WITH GCC-exception-3.1", "gflags": "BSD-3-Clause", "gmp": "LGPL-3.0-or-later",
+    "gflags": "BSD-3-Clause", "gmp": "LGPL-3.0-or-later",
     "intel-ipsec-mb": "BSD-3-Clause", "libbpf": "BSD-2-Clause", "liburing": "MIT", "libuv1": "MIT",
     "libzstd": "BSD-3-Clause", "lz4": "BSD-2-Clause", "mbedtls": "Apache-2.0", "nettle": "LGPL-3.0-or-later",
     "nghttp2": "MIT", "node-undici": "MIT", "rapidjson": "MIT", "re2": "BSD-3-Clause",
@@ -24,6 +24,10 @@ LICENSES = {
 }
 INTRODUCTION = """meshd includes the software below. The LGPL libraries are unmodified shared libraries in
 /usr/lib/meshd, which you may replace. Each entry says where to get the source of the included version.
+"""
+GCC_NOTICE = """libstdc++ and libgcc are copyright Free Software Foundation, Inc. They are licensed under
+/usr/share/common-licenses/GPL-3, with the GCC Runtime Library Exception, version 3.1:
+https://www.gnu.org/licenses/gcc-exception-3.1.html
 """
 
 
@@ -63,8 +67,9 @@ def libraries(folder: Path) -> Iterator[Component]:
 
 
 def standard_library(folder: Path) -> Component:
-    version = re.findall(r"\(Debian (\S+)\)", (folder / "inputs").read_text())[0]  # from g++ --version
-    return from_debian("gcc-12", version, Path("/usr/share/doc/gcc-12-base/copyright"))
+    version = re.findall(r"^GCC (\S+)$", (folder / "inputs").read_text(), re.MULTILINE)[0]
+    return Component("gcc", version, "GPL-3.0-or-later WITH GCC-exception-3.1", f"pkg:generic/gcc@{version}",
+                     f"https://ftp.gnu.org/gnu/gcc/gcc-{version}/", GCC_NOTICE)
 
 
 def mbedtls(build: Path) -> Component:
