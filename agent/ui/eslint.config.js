@@ -6,12 +6,16 @@ import ts from "typescript-eslint";
 export default defineConfig(
   js.configs.recommended,
   ts.configs.strictTypeChecked,
-  hooks.configs["recommended-latest"],
+  hooks.configs.flat.recommended,
   {
     languageOptions: { parserOptions: { project: true } },
     rules: {
       "@typescript-eslint/restrict-template-expressions": ["error", { allowNumber: true }],
       "@typescript-eslint/no-confusing-void-expression": ["error", { ignoreArrowShorthand: true }],
+      // These rules protect the React Compiler's memoization and concurrent rendering. Preact has neither.
+      "react-hooks/immutability": "off",
+      "react-hooks/purity": "off",
+      "react-hooks/refs": "off",
       "no-restricted-syntax": [
         "error",
         {
