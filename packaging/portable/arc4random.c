@@ -1,4 +1,4 @@
-// Debian 12's static libstdc++ calls arc4random, which glibc has only from 2.36.
+// A static libstdc++ that was built on Debian 12 calls arc4random, which glibc has only from 2.36.
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/random.h>

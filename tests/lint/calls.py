@@ -106,7 +106,7 @@ BANNED = [
     (re.compile(r"\bmake_shared<[\w:]+\s*\*>\s*\(this\)|\bweak_ptr<(bool|char)>|"
                 r"\b(shared_ptr<(bool|char)>|bool\s*\*)\s*(alive|destroyed|gone)_?\b"),
      lambda path: in_product(path) and path != "net/loop/callback_scope.h", "a private lifetime token: use net::CallbackScope"),
-    (re.compile(r"\bco_(await|return|yield)\b"), anywhere, "coroutines: GCC 12 destroys temporaries twice"),
+    (re.compile(r"\bco_(await|return|yield)\b"), anywhere, "coroutines: use a completion callback (base/function.h)"),
     (re.compile(r"\bstd::(cout|cerr|clog)\b"), in_product, "streams: log, or fmt::print in cli/"),
     (re.compile(r"\b(is_peer_key|is_node_source|(ServiceKey|RuleSource)::parse|kPeerPrefix|kNodeSourcePrefix)\b"),
      in_proxy, "a name tested as text: use CallerName or ServiceName"),
