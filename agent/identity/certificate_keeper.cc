@@ -71,7 +71,7 @@ class CertificateKeeper::Order {
   void renew_expired() {
     keeper_.writer_.forget(keeper_.file_of(subject_).path);
     keeper_.disk_.run([renew = keeper_.options_.renew, files = keeper_.options_.files, more = keeper_.server_candidates_,
-                       stop = stop_] { return renew(files, more, stop); },
+                       stop = stop_.get_token()] { return renew(files, more, stop); },
                       callbacks_.bind([this](Loaded renewed) { on_renewed(std::move(renewed)); }));
   }
 
@@ -127,7 +127,7 @@ class CertificateKeeper::Order {
   std::string subject_;
   std::string key_pem_;
   model::SignResponse response_;
-  StopFlag stop_;
+  std::stop_source stop_;
   net::CallbackScope callbacks_;
 };
 
@@ -166,7 +166,7 @@ CertificateKeeper::CertificateKeeper(net::Loop& loop, net::RpcChannel& channel, 
 CertificateKeeper::~CertificateKeeper() = default;
 
 Result<std::shared_ptr<const net::TlsIdentity>> renew_by_join(const NodeFiles& files, const std::vector<std::string>& candidates,
-                                                              const StopFlag& stop) {
+                                                              const std::stop_token& stop) {
   MESH_TRY(renewed, renew_node(files, kRenewalServerTimeMax, candidates, stop));
   MESH_TRY(node, files.read());
   return node.identity;

@@ -31,6 +31,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -38,7 +39,6 @@
 #include "agent/identity/identity_writer.h"
 #include "agent/identity/node_files.h"
 #include "agent/identity/renewal.h"
-#include "agent/identity/stop_flag.h"
 #include "agent/proxy/snapshot/snapshot.h"
 #include "agent/rpc/server_client.h"
 #include "agent/service.h"
@@ -62,7 +62,7 @@ inline constexpr Duration kGraceAfterRenewal = 3 * kRenewalBackoffMax;  // for o
 
 // A new certificate for the node by the Join call (join.h). Blocks.
 [[nodiscard]] Result<std::shared_ptr<const net::TlsIdentity>> renew_by_join(const NodeFiles& files, const std::vector<std::string>& candidates,
-                                                                            const StopFlag& stop);
+                                                                            const std::stop_token& stop);
 
 using IdentitiesPtr = std::shared_ptr<const proxy::Identities>;
 
@@ -77,7 +77,7 @@ class CertificateKeeper final : public SnapshotSource {
     // The servers have told other addresses than before (they are in node.json already).
     UniqueFunction<void(const std::vector<std::string>&)> on_servers;
     // On the blocking pool, when the node's certificate has expired and the channel is of no use.
-    std::function<Loaded(const NodeFiles&, const std::vector<std::string>&, const StopFlag&)> renew = renew_by_join;
+    std::function<Loaded(const NodeFiles&, const std::vector<std::string>&, const std::stop_token&)> renew = renew_by_join;
     // The channel leads to a server in this process, which asks for no certificate: it is tried first also with an expired
     // one, and `renew` in turn with it. Were there no other server, nobody could serve a Join call.
     bool own_server = false;

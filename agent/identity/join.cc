@@ -99,7 +99,7 @@ struct Patience {
   Duration time_max{};  // 0: one round
   std::function<void(const std::string&, Duration)> on_retry = nullptr;
   std::function<DiscoveredServers(Duration)> discover = nullptr;
-  StopFlag stop{};
+  std::stop_token stop{};
 };
 
 // Asks one server after the other until one decides, and all of them again while there is time: a repeated call takes no
@@ -272,7 +272,7 @@ Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptio
 }
 
 Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, JoinWays ways, const std::vector<std::string>& candidates,
-                              const StopFlag& stop) {
+                              const std::stop_token& stop) {
   MESH_TRY(node, files.read());
   MESH_TRY(csr, net::make_csr(node.key_pem));
   model::JoinRequest request = request_for(node.record, std::move(csr));
@@ -281,7 +281,7 @@ Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, 
 }
 
 Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, const std::vector<std::string>& candidates,
-                              const StopFlag& stop) {
+                              const std::stop_token& stop) {
   MESH_TRY(node, files.read());
   MESH_TRY(caller, make_tls_join_caller(trust_of(node)));
   return renew_node(files, server_time_max, {.caller = *caller, .now = wall_now}, candidates, stop);

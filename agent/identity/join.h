@@ -12,12 +12,12 @@
 #pragma once
 
 #include <functional>
+#include <stop_token>
 #include <string>
 
 #include "agent/identity/join_caller.h"
 #include "agent/identity/node_files.h"
 #include "agent/identity/server_lookup.h"
-#include "agent/identity/stop_flag.h"
 #include "base/result.h"
 #include "base/time.h"
 #include "model/identity/authority.h"
@@ -65,7 +65,7 @@ struct JoinedNode {
 // The error's cause is UntrustedIssuer only if a stranger responded at every address.
 [[nodiscard]] Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max = kJoinServerTimeMax,
                                             const std::vector<std::string>& candidates = {},
-                                            const StopFlag& stop = {});
+                                            const std::stop_token& stop = {});
 
 // The same over another way to the servers; `now` by the wall clock, when the answer has come.
 struct JoinWays {
@@ -75,6 +75,6 @@ struct JoinWays {
 [[nodiscard]] Result<JoinedNode> join_cluster(const model::JoinTicket& ticket, const JoinOptions& options, JoinWays ways);
 [[nodiscard]] Result<JoinedNode> renew_node(const NodeFiles& files, Duration server_time_max, JoinWays ways,
                                             const std::vector<std::string>& candidates = {},
-                                            const StopFlag& stop = {});
+                                            const std::stop_token& stop = {});
 
 }  // namespace mesh::agent

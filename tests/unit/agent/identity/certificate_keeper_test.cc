@@ -357,7 +357,7 @@ TEST_CASE("a node whose certificate no server takes any more gets another one by
   Rig rig;
   Authority next;  // signs since this host was last here
   const std::string key = *rig.files.read_key();
-  rig.open([&](const NodeFiles& files, const std::vector<std::string>&, const StopFlag&) -> CertificateKeeper::Loaded {
+  rig.open([&](const NodeFiles& files, const std::vector<std::string>&, const std::stop_token&) -> CertificateKeeper::Loaded {
     MESH_TRY_STATUS(files.write_certificate(next.sign_key(key, node_spiffe_id(node_record()).uri())));
     MESH_TRY(node, files.read());
     return node.identity;
@@ -374,7 +374,7 @@ TEST_CASE("a node whose certificate no server takes any more gets another one by
 
 TEST_CASE("a failed renewal after a refusal leaves the node's certificate in use and on disk") {
   Rig rig;
-  rig.open([](const NodeFiles&, const std::vector<std::string>&, const StopFlag&) -> CertificateKeeper::Loaded {
+  rig.open([](const NodeFiles&, const std::vector<std::string>&, const std::stop_token&) -> CertificateKeeper::Loaded {
     return error(Code::Unavailable, "cannot verify any server");
   });
   const auto before = rig.keeper->identities()->node;
@@ -389,8 +389,8 @@ TEST_CASE("a failed renewal after a refusal leaves the node's certificate in use
 TEST_CASE("destroying the keeper stops a renewal by the join call") {
   Rig rig;
   std::atomic<bool> started = false;
-  StopFlag given;
-  rig.open([&](const NodeFiles&, const std::vector<std::string>&, const StopFlag& stop) -> CertificateKeeper::Loaded {
+  std::stop_token given;
+  rig.open([&](const NodeFiles&, const std::vector<std::string>&, const std::stop_token& stop) -> CertificateKeeper::Loaded {
     given = stop;
     started = true;
     const MonoTime end = mono_now() + net::kTestPatience;
@@ -410,7 +410,7 @@ TEST_CASE("a node certificate that has expired is renewed by the join call, its 
   rig.keeper.reset();
   const std::string key = *rig.files.read_key();
   REQUIRE(rig.files.write_certificate(rig.authority.sign_key(key, node_spiffe_id(node_record()).uri(), seconds(-1))).ok());
-  rig.open([&](const NodeFiles& files, const std::vector<std::string>&, const StopFlag&) -> CertificateKeeper::Loaded {
+  rig.open([&](const NodeFiles& files, const std::vector<std::string>&, const std::stop_token&) -> CertificateKeeper::Loaded {
     MESH_TRY_STATUS(files.write_certificate(rig.authority.sign_key(key, node_spiffe_id(node_record()).uri())));
     MESH_TRY(node, files.read());
     return node.identity;
@@ -427,7 +427,7 @@ TEST_CASE("a server whose certificate has expired asks the server in its own pro
   const std::string key = *rig.files.read_key();
   REQUIRE(rig.files.write_certificate(rig.authority.sign_key(key, node_spiffe_id(node_record()).uri(), seconds(-1))).ok());
   int joins = 0;
-  rig.open([&](const NodeFiles& files, const std::vector<std::string>&, const StopFlag&) -> CertificateKeeper::Loaded {
+  rig.open([&](const NodeFiles& files, const std::vector<std::string>&, const std::stop_token&) -> CertificateKeeper::Loaded {
     ++joins;
     MESH_TRY_STATUS(files.write_certificate(rig.authority.sign_key(key, node_spiffe_id(node_record()).uri())));
     MESH_TRY(node, files.read());

@@ -294,13 +294,13 @@ TEST_CASE("a renewal passes dead addresses and strangers, and one stranger does 
 TEST_CASE("a renewal that is stopped tries no further address") {
   Rig rig;
   const NodeFiles files = joined_node(rig.folder.path(), rig.authority);
-  StopFlag stop;
+  std::stop_source stop;
   rig.caller.answer = [&](const std::string&, const model::JoinRequest&) {
     stop.request_stop();
     return unreachable(Code::Timeout, "timed out");
   };
   EXPECT_FALSE(renew_node(files, seconds(1), {.caller = rig.caller, .now = [] { return stopped_clock; }},
-                          {"10.0.0.6:8300", "10.0.0.7:8300"}, stop).ok());
+                          {"10.0.0.6:8300", "10.0.0.7:8300"}, stop.get_token()).ok());
   EXPECT_EQ(rig.caller.asked.size(), 1u);
 }
 
