@@ -1,4 +1,4 @@
-"""A collector of traces on a host, whose bytes OpenTelemetry's own decoder reads (npm's @opentelemetry/otlp-transformer).
+"""A collector of traces on a host, whose bytes npm's protobufjs decodes with OpenTelemetry's schema.
 
 A request that the decoder does not understand as a whole fails.
 """
@@ -32,19 +32,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 http.server.ThreadingHTTPServer(("127.0.0.1", 4318), Handler).serve_forever()
 """
 
-# What is encoded again is as long as before: nothing was skipped as unknown.
-DECODE = """
-const {opentelemetry} = require(process.argv[1] + "/@opentelemetry/otlp-transformer/build/src/generated/root.js");
-const Request = opentelemetry.proto.collector.trace.v1.ExportTraceServiceRequest;
-const all = process.argv.slice(2).map((file) => {
-  const bytes = require("fs").readFileSync(file);
-  const request = Request.decode(bytes);
-  const again = Request.encode(request).finish().length;
-  if (again !== bytes.length) throw new Error(`${file}: ${again} of ${bytes.length} bytes are understood`);
-  return Request.toObject(request, {longs: String, enums: String, bytes: String});
-});
-console.log(JSON.stringify(all));
-"""
+DECODER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "node", "otlp.js")
 
 
 class Span:
@@ -82,7 +70,8 @@ class Collector:
         files = [os.path.join(self.folder, name) for name in names if name.endswith(".request")]
         if not files:
             return []
-        decoded = subprocess.run(["node", "-e", DECODE, "--", NODE_MODULES, *files], capture_output=True, text=True, timeout=60)
+        decoded = subprocess.run(["node", DECODER, *files], env=os.environ | {"NODE_PATH": NODE_MODULES},
+                                 capture_output=True, text=True, timeout=60)
         expect(decoded.returncode == 0, f"the decoder says: {decoded.stderr[-2000:]}")
         return [Span(span, of["resource"]) for request in json.loads(decoded.stdout) for of in request["resourceSpans"]
                 for scope in of["scopeSpans"] for span in scope["spans"]]

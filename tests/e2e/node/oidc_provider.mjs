@@ -1,14 +1,12 @@
 // Runs oidc-provider for tests/e2e/oidc_provider.py. Arguments: the node_modules folder and the settings in JSON.
 // Prints the issuer when it listens. /test/state reads the counters and, with PUT, replaces the users.
 // PUT /test/quirks imitates other providers.
-import { createPrivateKey, generateKeyPairSync, randomBytes } from 'node:crypto';
+import { generateKeyPairSync, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
 import { pathToFileURL } from 'node:url';
-
-if (parseInt(process.versions.node, 10) < 20) await import('./node18.mjs');
 
 const settings = JSON.parse(process.argv[3]);
 console.info = console.error; // The provider's notices must stay off stdout.
@@ -28,13 +26,11 @@ const LOGIN = page('<form method="post"><input name="login" aria-label="User"><b
 let users = settings.users;
 let quirks = [];
 const grants = {};
-// Node.js 20 can deadlock while it exports a key that it has just generated, so the key goes through PEM.
-const pem = { type: 'pkcs8', format: 'pem' };
-const privateKey = createPrivateKey(generateKeyPairSync('rsa', { modulusLength: 2048, privateKeyEncoding: pem }).privateKey);
+const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048, privateKeyEncoding: { format: 'jwk' } });
 const provider = new Provider(issuer, {
   clients: settings.clients,
   clientAuthMethods: settings.auth_methods,
-  jwks: { keys: [privateKey.export({ format: 'jwk' })] },
+  jwks: { keys: [privateKey] },
   cookies: { keys: [randomBytes(32).toString('hex')] },
   claims: { email: ['email', 'email_verified'], profile: ['name', 'preferred_username'], groups: ['groups', 'https://example.com/roles', 'user.role'] },
   acrValues: ['mfa'],
