@@ -231,6 +231,7 @@ class Bench:
                 nginx = Nginx(bed.destination.host, NGINX_PORT, files, through=elsewhere)
                 url = f"http://{bed.mesh['busy'].ip}"
                 wait_until("nginx responds", lambda: bed.caller.curl(f"{url}/small", check=False)[0] == 0, 30)
+                assert bed.application and bed.link.relay
                 for program in (*agents, bed.application, bed.link.relay):
                     core = min(cores) if program in agents else max(cores)
                     run(["taskset", "--all-tasks", "--cpu-list", "--pid", str(core), str(program.pid)])

@@ -174,8 +174,7 @@ def parse_arguments() -> argparse.Namespace:
     options = parser.parse_args()
     if options.rate < 1:
         parser.error(f"--rate must be at least 1, not {options.rate}")
-    options.baseline = {None: None, "self": options.build, **dict.fromkeys(PEERS)}.get(
-        options.against, options.against)
+    options.baseline = {"self": options.build, **dict.fromkeys(PEERS)}.get(options.against, options.against)
     if options.baseline and not Path(options.baseline, "daemon", "meshd").exists():
         parser.error(f"--against must be {', '.join(PEERS)}, self or a folder with daemon/meshd, "
                      f"not {options.baseline}")
