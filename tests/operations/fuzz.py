@@ -149,7 +149,7 @@ def parse_options():
     add("--teams", action="store_true", help="let a restricted token write beside another team")
     add("--small", action="store_true", help="use no size above 8")
     add("--quick", action="store_true", help="do not wait out doctor's warnings about past failures")
-    add("--replay", type=argparse.FileType(), help="run this action list instead of a seed")
+    add("--replay", type=Path, help="run this action list instead of a seed")
     add("--patience", type=float, default=180, help="seconds that a recovery may take (default: 180)")
     add("--minimize-minutes", type=float, default=15, help="time for each kind of finding (default: 15)")
     add("--output", type=Path, help="the folder for findings (default: operations in the build folder)")
@@ -162,9 +162,9 @@ def parse_options():
     if not options.print and not Path(episode.Programs(options.build).meshd).exists():
         parser.error(f"{options.build} has no daemon/meshd; specify a build folder")
     try:
-        options.plan = options.replay and plans.parse(options.replay.read())
-    except ValueError as error:
-        parser.error(f"{options.replay.name}: {error}")
+        options.plan = options.replay and plans.parse(options.replay.read_text())
+    except (OSError, ValueError) as error:
+        parser.error(f"{options.replay}: {error}")
     return options
 
 
@@ -174,7 +174,7 @@ def main():
     generate = plans.generate_teams if options.teams else plans.generate
     queue = ((f"seed {seed}", generate(seed, options.actions, options.small)) for seed in seeds)
     if options.replay:
-        queue = iter([(f"replay {Path(options.replay.name).name}", options.plan)])
+        queue = iter([(f"replay {options.replay.name}", options.plan)])
     if options.print:
         return print(plans.text_of(next(queue)[1]), end="")
     return Fuzzer(options).main(queue)

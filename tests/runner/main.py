@@ -144,6 +144,10 @@ def record_costs(tests, build):
     write_costs({test.name: costs[test.name] for test in tests if test.name in costs})
 
 
+def open_tally(path):
+    return sys.stdout if path == "-" else open(path, "a")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("build", type=lambda path: Path(path).resolve())
@@ -156,7 +160,7 @@ def main():
     parser.add_argument("--programs", type=lambda path: Path(path).resolve(),
                         help="test the programs in this folder, which tests/release/unpack has filled")
     action = parser.add_mutually_exclusive_group(required=True)
-    action.add_argument("--tally", type=argparse.FileType("a"), help="run, and append a line for each test")
+    action.add_argument("--tally", type=open_tally, help="run, and append a line for each test")
     action.add_argument("--list", action="store_true", help="print the tests' names")
     action.add_argument("--targets", action="store_true", help="print the ninja targets that they need")
     action.add_argument("--record", action="store_true", help="update costs.tsv from the last results")
