@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Measures the web UI with 2,000 services, 5,000 nodes and 100 check changes per second. Needs root.
 
 100 of the services are real processes that call each other. Exits with 1 if a figure exceeds its limit.

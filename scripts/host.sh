@@ -69,8 +69,6 @@ install_sections() (
 # packages SECTION...: installs what is missing. If it cannot, it says why and fails.
 packages() {
   local missing why
-  # The web UI needs npm. Debian's package conflicts with other builds of Node.js, which include their own.
-  if [[ " $* " == *" build "* ]] && ! command -v npm >/dev/null; then set -- "$@" npm; fi
   missing=$(missing_packages "$@" | xargs)
   [ -n "$missing" ] || return 0
   if $offline; then
@@ -96,7 +94,11 @@ has_node_packages() { cmp -s tests/e2e/node/package-lock.json build/node/node_mo
 # node_packages: installs tests/e2e/node/package-lock.json into build/node. Fails like `packages`.
 node_packages() {
   has_node_packages && return 0
-  ! $offline && { command -v npm >/dev/null || packages npm; } || return 1
+  ! $offline || return 1
+  if ! command -v npm >/dev/null || ! has_tool node; then
+    say "the tests' npm packages are not installed, because they need npm and Node.js ${tool_versions[node]}"
+    return 1
+  fi
   say "installing the tests' npm packages"
   mkdir -p build/node && cp tests/e2e/node/package.json tests/e2e/node/package-lock.json build/node &&
     npm ci --prefix build/node --ignore-scripts --no-audit --no-fund >build/node.log 2>&1 &&
@@ -105,11 +107,47 @@ node_packages() {
   return 1
 }
 
+venv=$root/build/venv
+
+# What the virtual environment was made for. Its programs contain its path.
+venv_stamp() { (cd "$root" && pwd -P && cat .python-version tests/requirements.txt); }
+
+has_python_packages() { [ -x "$venv/bin/python3" ] && [ "$(venv_stamp)" = "$(cat "$venv/.installed" 2>/dev/null)" ]; }
+
+# python_packages: installs tests/requirements.txt into the virtual environment $venv. Fails like `packages`, and then
+# leaves an environment for the tests that need only the standard library.
+python_packages() {
+  has_python_packages && return 0
+  require_tools python3
+  mkdir -p build && (flock 9 && { has_python_packages || create_venv; }) 9>"$venv.lock"
+}
+
+create_venv() {
+  local python why="--offline is set"
+  umask 022  # tests run it as other users
+  # A version manager's shim starts slowly, and its links may be in a private home.
+  python=$(python3 -c 'import os, sys; print(os.path.realpath(sys.executable))')
+  if $offline; then
+    "$python" -m venv --clear --without-pip "$venv"
+  else
+    say "installing the tests' Python packages"
+    {
+      "$python" -m venv --clear "$venv" &&
+        "$venv/bin/python3" -I -m pip install --no-user --no-deps --only-binary :all: --requirement tests/requirements.txt &&
+        "$venv/bin/python3" -I -m pip check
+    } >"$venv.log" 2>&1 && venv_stamp >"$venv/.installed" && return 0
+    why="venv or pip failed (see build/venv.log)"
+  fi
+  say "not installed, because $why: tests/requirements.txt"
+  return 1
+}
+
 # unmet REQUIREMENT...: prints the first requirement that this host lacks, and fails if it has all of them.
 #   root, namespaces, bpf   these privileges; root in a container may have none
-#   npm                     what node_packages installs
+#   npm, pip                what node_packages and python_packages install
+#   tool:PROGRAM            a compiler or runtime in the version that scripts/toolchain.sh requires
 #   [SECTION]               the packages in that section of scripts/packages
-#   has:PROBE               one program or Python module, as written there
+#   has:PROBE               one program or module of Debian's Python, as written there
 #   lacks:TEXT              something that meson did not find
 unmet() {
   local need lacking
@@ -128,6 +166,8 @@ unmet() {
         ;;
       bpf) unshare --mount mount -t bpf bpf /sys/fs/bpf 2>/dev/null || lacking="permission to use BPF" ;;
       npm) has_node_packages || lacking="npm packages, which scripts/test installs" ;;
+      pip) has_python_packages || lacking="Python packages, which scripts/test installs" ;;
+      tool:*) has_tool "${need#tool:}" || lacking="${need#tool:} ${tool_versions[${need#tool:}]}" ;;
       \[*\]) lacking=$(missing_packages "${need:1:-1}" | xargs -r echo the packages) ;;
       has:*) has_probe "${need#has:}" || lacking=${need#has:} ;;
       lacks:*) lacking=${need#lacks:} ;;

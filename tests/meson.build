@@ -73,7 +73,7 @@ e2e_tests = {
   # It asserts that callers fail over within 250 ms.
   'failover_clients': {'needs': needs_bpf + ['[http]', '[programs]'], 'alone': true, 'full': true},
   'clone': {'full': true},
-  'combinations': {'needs': needs_bpf + ['[http]'], 'full': true, 'timeout': 400},
+  'combinations': {'needs': needs_bpf + ['[http]', 'pip'], 'full': true, 'timeout': 400},
   'cluster': {},
   'cluster_flood': {'script': 'cluster', 'args': [build_root, 'flood'], 'alone': true, 'full': true},
   # Its thousand simultaneous handshakes must finish within the product's own timeout.
@@ -98,9 +98,9 @@ e2e_tests = {
   'self_registration': {},
   'tls': {'needs': needs_tools},
   'dev': {'args': [meshd, meshctl], 'needs': needs_tools},
-  'differential': {},
+  'differential': {'needs': needs_bpf + ['pip']},
   'differential_long': {'script': 'differential', 'args': [build_root, '--seed', '2', '--cases', '1500', '--peer'],
-    'full': true, 'timeout': 900},
+    'needs': needs_bpf + ['pip'], 'full': true, 'timeout': 900},
   'browser_login': {'needs': needs_bpf + ['[http]', 'npm']},
   'browser_login_failures': {'script': 'browser_login', 'args': [build_root, 'failures'],
     'needs': needs_bpf + ['[http]', 'npm'], 'full': true},
@@ -114,7 +114,7 @@ e2e_tests = {
   'host_record_nftables': {'script': 'host_record', 'args': [build_root, 'nftables'], 'full': true},
   'exposure_nftables': {'script': 'exposure', 'args': [build_root, 'nftables'], 'full': true},
   'external_host': {'needs': needs_bpf + ['[http]']},
-  'federation': {'needs': needs_bpf + ['[http]']},
+  'federation': {'needs': needs_bpf + ['[http]', 'pip']},
   'first_call': {},
   'gateway': {'needs': needs_bpf + ['[http]']},
   'gateway_entries': {},
@@ -136,7 +136,7 @@ e2e_tests = {
   'consul_entries': {},
   'harness': {},
   'http': {'needs': needs_bpf + ['[http]']},
-  'http_clients': {'needs': needs_bpf + ['[http]', 'npm'], 'full': true},
+  'http_clients': {'needs': needs_bpf + ['[http]', 'npm', 'pip'], 'full': true},
   'host_addresses': {'full': true},
   'host_addresses_nftables': {'script': 'host_addresses', 'args': [build_root, 'nftables'], 'full': true},
   'instances': {'full': true},
@@ -152,8 +152,8 @@ e2e_tests = {
   'ipv6_loopback': {},
   'join': {},
   'local_resolver': {'needs': needs_bpf + ['[clients]']},
-  'kubernetes': {'needs': needs_bpf + ['[clients]']},
-  'kubernetes_join': {'needs': needs_bpf + ['[clients]'], 'full': true},
+  'kubernetes': {'needs': needs_bpf + ['[clients]', 'pip']},
+  'kubernetes_join': {'needs': needs_bpf + ['[clients]', 'pip'], 'full': true},
   'many_services': {'args': [build_root, '600'], 'full': true},
   'many_services_4096': {'script': 'many_services', 'args': [build_root, '4096'], 'full': true, 'timeout': 1200},
   'members': {},
@@ -182,9 +182,9 @@ e2e_tests = {
   'probe': {'needs': needs_bpf + ['[programs]']},
   'programs': {'needs': needs_bpf + ['[http]', '[programs]'], 'full': true},
   'protect': {},
-  'proxyless': {'needs': needs_bpf + ['[http]']},
+  'proxyless': {'needs': needs_bpf + ['[http]', 'pip']},
   'public_api': {'needs': needs_bpf + ['[http]'], 'full': true},
-  'quickstart': {'needs': needs_hosts + ['[http]']},
+  'quickstart': {'needs': needs_hosts + ['[http]', 'pip']},
   'partial_proxy': {},
   'readme': {'needs': needs_bpf + ['[programs]']},
   'reap': {'needs': ['root'], 'full': true},
@@ -192,9 +192,9 @@ e2e_tests = {
   'replication_setting': {},
   'resource_limits': {'args': [build_root, 'diagnosis'], 'needs': needs_bpf + ['[programs]']},
   'resource_limits_recovery': {'script': 'resource_limits', 'args': [build_root, 'recovery'], 'needs': needs_bpf + ['[programs]'], 'full': true},
-  'restart_failures': {'script': 'restart', 'args': [build_root, 'failures'], 'needs': needs_bpf + ['[http]']},
-  'restart_policy': {'script': 'restart', 'args': [build_root, 'policy'], 'needs': needs_bpf + ['[http]']},
-  'restart_traffic': {'script': 'restart', 'args': [build_root, 'traffic'], 'needs': needs_bpf + ['[http]']},
+  'restart_failures': {'script': 'restart', 'args': [build_root, 'failures'], 'needs': needs_bpf + ['[http]', 'pip']},
+  'restart_policy': {'script': 'restart', 'args': [build_root, 'policy'], 'needs': needs_bpf + ['[http]', 'pip']},
+  'restart_traffic': {'script': 'restart', 'args': [build_root, 'traffic'], 'needs': needs_bpf + ['[http]', 'pip']},
   'revocation': {},
   'shares': {'args': [build_root, 'quick'], 'needs': needs_bpf},
   'shares_defaults': {'script': 'shares', 'args': [build_root, 'defaults'], 'needs': needs_bpf, 'full': true},
@@ -207,13 +207,13 @@ e2e_tests = {
   'smuggling': {'needs': needs_bpf + ['[http]']},
   'sso': {'needs': ['root', 'npm']},
   'steer': {'args': [meshd_steer, steer_agent]},
-  'successor': {'full': true},
-  'traces': {'needs': needs_bpf + ['[monitoring]', 'npm']},
+  'successor': {'needs': needs_bpf + ['pip'], 'full': true},
+  'traces': {'needs': needs_bpf + ['[monitoring]', 'npm', 'pip']},
   'harm': {'full': true, 'timeout': 900},
   'response_times': {'needs': needs_bpf + ['has:/dev/net/tun', '[programs]'], 'full': true},
   'traffic_history_agent': {'script': 'traffic_history', 'args': [build_root, 'agent'], 'full': true},
   'traffic_history_servers': {'script': 'traffic_history', 'args': [build_root, 'servers'], 'full': true, 'timeout': 600},
-  'transparency': {},
+  'transparency': {'needs': needs_bpf + ['pip']},
   'budgets': {},
   'socket_path': {'needs': needs_bpf + ['[http]']},
   'shared_folders': {},
@@ -223,10 +223,11 @@ e2e_tests = {
 }
 foreach group : ['applications', 'files', 'firewall', 'gateways', 'hosts', 'membership', 'network', 'policy', 'resources',
                  'servers', 'steering', 'tokens']
-  e2e_tests += {'faults_' + group: {'script': 'faults', 'args': [build_root, group], 'needs': needs_bpf + ['[http]', '[programs]'],
+  needs = needs_bpf + ['[http]', '[programs]'] + (group == 'applications' ? ['tool:node'] : [])
+  e2e_tests += {'faults_' + group: {'script': 'faults', 'args': [build_root, group], 'needs': needs,
     'full': group not in ['applications', 'policy']}}
 endforeach
-needs_link = needs_bpf + ['has:/dev/net/tun']
+needs_link = needs_bpf + ['has:/dev/net/tun', 'pip']
 e2e_tests += {'balancing': {'needs': needs_link, 'full': true}}
 foreach place : ['cluster', 'peers']
   differential = {'script': 'differential', 'needs': needs_link}

@@ -1,7 +1,7 @@
 """Ansible's modules consul, consul_kv and consul_session, and its lookup of keys."""
 
 from family import Family, becomes, find, has, same
-from harness import PYTHON
+from harness import DEBIAN_PYTHON
 
 RULES = """
 service_prefix "" { policy = "write" }
@@ -20,7 +20,7 @@ class Ansible(Family):
         return {f"community.general.{module}": {"token": self.secret, **arguments}}
 
     def play(self, *tasks):
-        play = {"hosts": "localhost", "gather_facts": False, "vars": {"ansible_python_interpreter": PYTHON}, "tasks": tasks}
+        play = {"hosts": "localhost", "gather_facts": False, "vars": {"ansible_python_interpreter": DEBIAN_PYTHON}, "tasks": tasks}
         return self.run(find("ansible-playbook"), "--inventory", "localhost,", "--connection", "local", self.write("play.yaml", [play]))
 
     def keys(self):

@@ -22,7 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [HERE, os.path.join(HERE, "..", "e2e")]
-from harness import PYTHON, Failed, Steps, run  # noqa: E402
+from harness import DEBIAN_PYTHON, PYTHON, Failed, Steps, run  # noqa: E402
 
 FAMILIES = {
     "patroni": "patroni_cluster.Patroni",
@@ -116,6 +116,7 @@ FAMILIES = {
 GROUPS = {"oidc": ["oidc", "oidc-balancers", "sso"],
           "keep-alive": [name for name in FAMILIES if name.startswith("keep-alive-")],
           "legacy": [name for name in FAMILIES if name.startswith("legacy-")]}
+DEBIAN_LIBRARIES = {"python-consul", "python-consul2", "tooz"}  # their steps import Debian's modules
 # The shell is the first process there: it reaps orphans, and its end ends all others.
 APART = ["unshare", "--net", "--pid", "--mount-proc", "--kill-child", "bash", "-c", '"$@"; exit $?', "-"]
 
@@ -154,7 +155,8 @@ def run_family(build, name):
 def run_apart(build, name, live):
     """Returns (passed, failed); a family that ends without its counts has failed once."""
     started, counts, held = time.monotonic(), (0, 1), []
-    with subprocess.Popen([*APART, PYTHON, "-B", __file__, "--inside", build, name], stdout=subprocess.PIPE, text=True) as child:
+    python = DEBIAN_PYTHON if name in DEBIAN_LIBRARIES else PYTHON
+    with subprocess.Popen([*APART, python, "-B", __file__, "--inside", build, name], stdout=subprocess.PIPE, text=True) as child:
         for line in child.stdout:
             if found := re.fullmatch(r"(\d+) passed, (\d+) failed\n", line):
                 counts = int(found[1]), int(found[2])

@@ -7,7 +7,7 @@ import signal
 import mesh
 from clustered import configure, expect_closed, instance_name, resolve
 from family import SECONDS_MAX, Family, becomes, find, has, raises, same
-from harness import PYTHON, Failed, run
+from harness import DEBIAN_PYTHON, Failed, run
 from hosts import NETNS_ETC, Network
 
 MONGO, APP, STRANGER = 4401, 4402, 4403  # users
@@ -69,7 +69,7 @@ class Mongodb(Family):
         becomes(f"{name} responds", lambda: self.on_member(name, "client.admin.command('ping')['ok']"), 1)
 
     def evaluate(self, url, expression, user=APP):
-        command = [PYTHON, "-c", EVALUATE, url, expression]
+        command = [DEBIAN_PYTHON, "-c", EVALUATE, url, expression]
         return json.loads(self.client.host.run(command, 2 * SECONDS_MAX, user=user)[1])
 
     def on_member(self, name, expression, user=APP):

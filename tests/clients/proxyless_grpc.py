@@ -1,4 +1,4 @@
-"""The steps of tests/e2e/proxyless.py with grpcio from Debian and conda-forge, and with grpc-js.
+"""The steps of tests/e2e/proxyless.py with the current grpcio, Debian's old one, and grpc-js.
 
 PROXYLESS_CLIENTS and PROXYLESS_STEPS select some of them, as comma-separated names.
 """
@@ -7,9 +7,9 @@ import os
 
 import mesh
 from family import SECONDS_MAX, Family, fetched, find
-from harness import run
+from harness import DEBIAN_PYTHON, run
 from hosts import NETNS_ETC, Network
-from proxyless import DEBIAN_CLIENT, PEER, Proxyless
+from proxyless import PEER, Proxyless
 
 STEPS = ["health", "split", "routes", "failover", "hidden_services", "diagnostics", "destination_policy",
          "short_timeout", "graceful_stop", "caller_agent_restart", "upgrade_and_deny", "revocation",
@@ -52,10 +52,11 @@ class ProxylessGrpc(Family):
         if client == "grpc-js":
             script = os.path.join(os.path.dirname(__file__), "grpc", "client.js")
             return self.test.connect([find("node"), script], NODE_PATH=fetched("grpc-node", "node_modules"))
-        if client == "grpcio-conda":
-            return self.test.connect([fetched("grpc-conda", "bin", "python3"), "-B", PEER, "call"])
+        if client == "grpcio":
+            return self.test.connect()
         # While all its calls fail immediately, grpcio 1.51 polls too rarely to finish a TLS handshake.
-        return self.test.connect(DEBIAN_CLIENT, GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS="100")
+        return self.test.connect([DEBIAN_PYTHON, "-B", PEER, "call"],
+                                 GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS="100")
 
     def run_step(self, name):
         try:
@@ -65,7 +66,7 @@ class ProxylessGrpc(Family):
 
     def steps(self):
         steps = []
-        for client in selected("PROXYLESS_CLIENTS", ["grpcio-debian", "grpcio-conda", "grpc-js"]):
+        for client in selected("PROXYLESS_CLIENTS", ["grpcio-debian", "grpcio", "grpc-js"]):
             steps.append(named(f"{client} connect", lambda client=client: self.connect(client)))
             for name in selected("PROXYLESS_STEPS", STEPS):
                 steps.append(named(f"{client} {name}", lambda name=name: self.run_step(name)))

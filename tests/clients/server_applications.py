@@ -7,7 +7,7 @@ import tarfile
 
 from application import Application, allow, noise
 from family import SECONDS_MAX, becomes, find, has, same
-from harness import PYTHON
+from harness import DEBIAN_PYTHON
 
 RABBITMQ = """
 listeners.tcp = none
@@ -303,8 +303,8 @@ class Hypercorn(Application):
 
     def serve(self):
         self.write(self.data / "echo.py", ASGI_ECHO)
-        return ["env", f"--chdir={self.data}", PYTHON, "-m", "hypercorn", "--bind", f"0.0.0.0:{self.port}",
-                "echo:app"]
+        return ["env", f"--chdir={self.data}", DEBIAN_PYTHON, "-m", "hypercorn",
+                "--bind", f"0.0.0.0:{self.port}", "echo:app"]
 
     def scenario(self):
         content = noise(3_000_000)

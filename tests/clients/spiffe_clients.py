@@ -2,11 +2,12 @@
 
 import json
 import os
+import re
 import signal
 import ssl
 from pathlib import Path
 
-from family import FETCHED, SECONDS_MAX, becomes, fetched, find, has, same, serve_page
+from family import SECONDS_MAX, becomes, fetched, find, has, same, serve_page
 from harness import PYTHON, Daemon, Http, expect
 from library_host import ISSUER, TCP_PORT, USER, LibraryHost
 from manager import Adopted, become_subreaper
@@ -19,7 +20,7 @@ PEER = "127.0.0.2"
 class SpiffeGrpc(LibraryHost):
     def version(self):
         self.client = [PYTHON, os.path.join(SOURCES, "client.py")]
-        return "grpcio " + self.package_version("python3-grpcio")
+        return "grpcio " + self.run(PYTHON, "-c", "import grpc; print(grpc.__version__)")
 
     def call(self, unit, *words, target=None):
         output = self.run(*self.inside(unit, *self.client, target or f"unix://{self.socket}", *words))
@@ -99,7 +100,7 @@ class Spiffe(LibraryHost):
 
     def version(self):
         self.app = fetched("spiffe-app")
-        return "go-spiffe " + Path(FETCHED, "go-spiffe", "version").read_text()
+        return "go-spiffe " + re.search(r"go-spiffe/v2\tv(\S+)", self.run("go", "version", "-m", self.app))[1]
 
     def identifies_units(self):
         for unit in ("web", "db"):

@@ -45,7 +45,7 @@ class Http(harness.Http):
     def connection(self, timeout):
         if not HTTP2:
             return self.transport(timeout)
-        from http2_client import Http2Connection  # needs python3-h2
+        from http2_client import Http2Connection  # needs h2
         return Http2Connection(self.transport(timeout))
 
 

@@ -9,9 +9,8 @@ foreach name : ['checks', 'acl', 'audit', 'consul_config', 'discovery', 'dns', '
     'query', 'rights', 'rollout', 'transport', 'ttl', 'txn', 'watch']
   test('contract_' + name, requires, args: [needs_tools, '--', files(name + '_test.py'), meson.project_build_root()],
     depends: [meshd, meshd_server, meshctl], suite: 'e2e', timeout: 120)
-  # Debian's interpreter, which has python3-h2.
   test('contract_' + name + '_http2', requires,
-    args: [needs_tools, 'has:python:h2', '--', '/usr/bin/python3', files(name + '_test.py'), meson.project_build_root(), '--http2'],
+    args: [needs_tools, 'pip', '--', files(name + '_test.py'), meson.project_build_root(), '--http2'],
     depends: [meshd, meshd_server, meshctl], suite: name in ['keys', 'transport'] ? 'e2e' : ['e2e', 'full'], timeout: 120)
 endforeach
 

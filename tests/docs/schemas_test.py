@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """An independent validator accepts the manual's examples with the shipped schemas, and rejects mistakes."""
 
 import json

@@ -63,7 +63,7 @@ print(good, failed, flush=True)
 
 # Makes a socket as one user and connects it as another, who has it from there.
 INHERIT = """
-import os, socket, sys
+import encodings.idna, os, socket, sys  # the other user may be unable to read the standard library
 maker, user, address, port = int(sys.argv[1]), int(sys.argv[2]), sys.argv[3], int(sys.argv[4])
 os.setresuid(maker, maker, 0)
 s = socket.socket()

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Two instances of a service, one on the caller's host and one 2 ms away, get the shares that they should.
 
     balancing_test.py BUILD-FOLDER

@@ -14,7 +14,7 @@ import sys
 import tempfile
 
 from control_groups import Slice, cgroup_root
-from harness import Failed, Steps, run
+from harness import PYTHON, Failed, Steps, as_user, run
 from steer_test import Host, Pinned, expect, expect_steered, other_program, wait_until
 
 MESH = "127.128.0.5"
@@ -81,8 +81,7 @@ class CaptureHost(Host):
 
     def call(self, group, address, port, *options, uid=0):
         """What a program in that control group sees."""
-        words = ["nsenter", f"--net=/run/netns/{self.netns}", "setpriv", "--reuid", str(uid), "--regid", str(uid), "--clear-groups",
-                 "/usr/bin/python3", "-c", CALL, address, str(port), *options]
+        words = ["nsenter", f"--net=/run/netns/{self.netns}", *as_user(uid), PYTHON, "-c", CALL, address, str(port), *options]
         return run(group.inside(words) if group else words)[1].strip()
 
 

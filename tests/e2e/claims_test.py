@@ -10,7 +10,7 @@ import pwd
 import sys
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
-from harness import expect, wait_until  # noqa: E402
+from harness import PYTHON, expect, wait_until  # noqa: E402
 from manager import Adopted, become_subreaper  # noqa: E402
 from mesh import MeshHost, run_steps  # noqa: E402
 
@@ -73,7 +73,7 @@ class Test:
         wait_until(f"{listener} leads to {application}", lambda: self.get(listener) == str(application), 30)
 
     def serve(self, name, *places, user=None):
-        self.a.host.start(["/usr/bin/python3", "-Ic", NAMED_APPLICATION, name, *map(str, places)], name, user)
+        self.a.host.start([PYTHON, "-Ic", NAMED_APPLICATION, name, *map(str, places)], name, user)
 
     def configure(self, name, **fields):
         self.a.add_service_file(name, json.dumps({"services": [{"name": name, **fields}]}))

@@ -48,6 +48,7 @@ def unprivileged(build):
         os.chmod(copy, 0o755)
         for folder in ("tests/e2e", "examples", "packaging", "scripts"):
             shutil.copytree(ROOT / folder, f"{copy}/{folder}")
+        shutil.copy(ROOT / ".python-version", copy)
         for name, target in vars(Programs(copy)).items():
             copy_program(getattr(Programs(build), name), os.path.dirname(target))
         user = as_user("nobody" if os.geteuid() == 0 else None)

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Sends generated traffic directly and through the mesh, and compares. See differential/README.md."""
 
 import argparse

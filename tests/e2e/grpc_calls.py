@@ -1,4 +1,4 @@
-"""gRPC calls of each kind by python3-grpcio, which is gRPC's C core, for http_clients_test.py; node/grpc.js does the same by grpc-js.
+"""gRPC calls of each kind by grpcio, which is gRPC's C core, for http_clients_test.py; node/grpc.js does the same by grpc-js.
 
     grpc_calls.py serve PORT | call HOST:PORT
 """

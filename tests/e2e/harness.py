@@ -19,12 +19,19 @@ import urllib.parse
 
 from deadlines import TIME_SCALE, dig_timeout, scaled, scaled_wait
 from processes import Process, audit, run_process
-from shared_folders import with_shared_folders
+from shared_folders import share, with_shared_folders
 
 READY_SECONDS_MAX = 10.0
 PAUSE_MIN, PAUSE_MAX = 0.01, 0.25  # seconds between the probes of a wait
-PYTHON = "/usr/bin/python3"  # Debian's, which has Debian's modules
+VENV_PYTHON = os.path.normpath(os.path.join(os.path.abspath(__file__), "../../../build/venv/bin/python3"))
+# For the tests' own programs. The virtual environment has tests/requirements.txt; the demo runs without it.
+PYTHON = VENV_PYTHON if os.path.exists(VENV_PYTHON) else os.path.realpath(sys.executable)
+DEBIAN_PYTHON = "/usr/bin/python3"  # for Debian's software under test; what it runs must be valid Python 3.11
 NODE_MODULES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "build", "node", "node_modules")
+
+share(os.path.dirname(os.path.dirname(os.path.realpath(PYTHON))))  # the installation, which may be in a private home
+share(sys.base_prefix)
+share(sys.prefix)
 
 
 class Failed(Exception):
@@ -51,7 +58,7 @@ def need_node_modules():
 
 def as_user(user):
     """Words before a command that make it run as this user, in a folder that every user may enter; None: as it is. A number need not
-    be a user of this machine. The user can reach the checkout and the build folders, wherever they are."""
+    be a user of this machine. The user can reach the checkout, the build folders and Python, wherever they are."""
     if user is None:
         return []
     groups = [f"--regid={user}", "--clear-groups"] if isinstance(user, int) else [f"--regid={pwd.getpwnam(user).pw_gid}", "--init-groups"]

@@ -104,10 +104,10 @@ class Host:
 class Load:
     """load.py on a host, from its first good answer until stop(), which gives its result."""
 
-    def __init__(self, host, name, words, python=sys.executable):
+    def __init__(self, host, name, words):
         self.result_path = host.path(f"{name}.json")
         resolver = f"RES_OPTIONS=timeout:{scaled(2):.0f}"  # a query waits for a daemon that is restarting
-        self.program = host.start(["env", resolver, python, LOAD, *words, "--result", self.result_path], name)
+        self.program = host.start(["env", resolver, PYTHON, LOAD, *words, "--result", self.result_path], name)
         self.program.read_ready_line()
 
     def stop(self):

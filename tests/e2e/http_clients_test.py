@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Programs that speak HTTP, as people have them, through the mesh to a server on another host, and to one on their own: curl, nghttp,
-h2load, WebSockets of python3-websockets and of npm's ws, also by HTTP/2, gRPC by python3-grpcio (the C core) and by grpc-js.
+h2load, WebSockets of Python's websockets and of npm's ws, also by HTTP/2, gRPC by grpcio (the C core) and by grpc-js.
 
     http_clients_test.py BUILD-FOLDER
 """

@@ -4,7 +4,7 @@
 import json
 from pathlib import Path
 
-from harness import PYTHON, expect, wait_until
+from harness import PYTHON, as_user, expect, wait_until
 from lifecycle import LifecycleHost
 from mesh import run_steps
 
@@ -44,8 +44,7 @@ class Ipv6Loopback:
         self.a, self.b = self.hosts = [LifecycleHost(host, programs) for host in network.hosts]
 
     def listen(self, service, uid, address="::1"):
-        user = ["env", "--chdir=/", "setpriv", f"--reuid={uid}", f"--regid={uid}", "--clear-groups"]
-        command = [*user, PYTHON, "-c", APPLICATION, f"uid {uid}", address, str(PORTS[service])]
+        command = [*as_user(uid), PYTHON, "-c", APPLICATION, f"uid {uid}", address, str(PORTS[service])]
         program = self.b.host.start(command, f"{service}-{uid}")
         program.read_ready_line()
         return program

@@ -137,7 +137,7 @@ def websocket_load(options, ended):
     count = Count()
 
     async def talk():
-        async with websockets.connect(options.url, subprotocols=["echo"], ping_interval=None) as connection:
+        async with websockets.connect(options.url, subprotocols=["echo"], ping_interval=None, proxy=None) as connection:
             while not ended.is_set():
                 await connection.send("hello")
                 count.good(await asyncio.wait_for(connection.recv(), 20))
@@ -147,7 +147,7 @@ def websocket_load(options, ended):
         while not ended.is_set():
             try:
                 asyncio.run(talk())
-            except (OSError, asyncio.TimeoutError, websockets.WebSocketException) as failure:
+            except (OSError, websockets.WebSocketException) as failure:
                 count.bad(failure)
                 ended.wait(1 / options.rate)
     return in_thread(talk_until_ended, count, ended)

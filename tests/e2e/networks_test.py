@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Calls that succeed directly also succeed in the mesh, despite gaps, slow readers and many long requests.
 
     networks_test.py BUILD-FOLDER CASE...

@@ -5,7 +5,7 @@ import os
 import pathlib
 import re
 
-from harness import expect, run, wait_until
+from harness import DEBIAN_PYTHON, expect, run, wait_until
 from nspawn_fleet import SERVER, run_part
 
 PLAYBOOKS = pathlib.Path(__file__).parents[2] / "packaging/ansible"
@@ -46,7 +46,7 @@ def setup(fleet):
         return {"hosts": {host.name: {"ansible_host": host.host.address} for host in hosts}}
 
     variables = {"ansible_user": "root", "ansible_ssh_private_key_file": f"{folder}/key",
-                 "ansible_python_interpreter": "/usr/bin/python3",
+                 "ansible_python_interpreter": DEBIAN_PYTHON,
                  "ansible_ssh_common_args": "-F none -o IdentitiesOnly=yes "
                                             "-o StrictHostKeyChecking=accept-new "
                                             f"-o UserKnownHostsFile={folder}/known_hosts",

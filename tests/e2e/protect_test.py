@@ -14,7 +14,7 @@ from pathlib import Path
 
 sys.path.insert(0, os.path.dirname(os.path.abspath(__file__)))
 from echo_clients import OpenConnection  # noqa: E402
-from harness import expect, waiter  # noqa: E402
+from harness import PYTHON, expect, waiter  # noqa: E402
 from mesh import ECHO, MeshHost, run_steps  # noqa: E402
 
 PORT, WEB_USER, JOB_USER = 5432, 4001, 4002
@@ -46,7 +46,7 @@ class Protect:
         return self.protect("--secret-file", self.tokens[service], *words, **how)
 
     def connects(self, host, address, user=None):
-        return host.run(["/usr/bin/python3", "-c", CALL, address, str(PORT)], check=False, user=user)[0] == 0
+        return host.run([PYTHON, "-c", CALL, address, str(PORT)], check=False, user=user)[0] == 0
 
     def state(self):
         return {row["Name"]: row["Protection"] for row in self.web.ctl_json("services", "list")}["db"]

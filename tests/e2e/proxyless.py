@@ -21,7 +21,7 @@ from manager import Adopted, become_subreaper
 from mesh import MeshHost
 
 PEER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "grpc_peer.py")
-DEBIAN_CLIENT = [PYTHON, "-B", PEER, "call"]
+CLIENT = [PYTHON, "-B", PEER, "call"]
 LOAD = os.path.join(os.path.dirname(PEER), "xds_load.py")
 REPLY_SECONDS_MAX = 90
 INSTANCES = {"v1": ("api", 9001), "v2": ("api", 9002), "backup": ("backup", 9003), "secret": ("secret", 9004)}
@@ -111,7 +111,7 @@ class Proxyless:
     def new_client(self):
         return Client(self.agent.host, self.command, self.environment)
 
-    def connect(self, command=DEBIAN_CLIENT, **environment):
+    def connect(self, command=CLIENT, **environment):
         if self.client:
             self.client.stop()
         self.command = command

@@ -16,7 +16,7 @@ import sys
 import tarfile
 import tempfile
 
-from harness import Steps, as_user, expect, run
+from harness import PYTHON, Steps, as_user, expect, run
 from mesh import Programs
 from program_copies import bundled_libraries
 from transcript import QUICKSTART, ROOT, Command, Shell, read_commands
@@ -34,7 +34,8 @@ class Session(Shell):
         shutil.chown(self.home, user)
         sanitizers = [f"{name}={value}" for name, value in os.environ.items() if name.endswith("SAN_OPTIONS")]
         super().__init__([*ISOLATE, *as_user(user), "env", "-i", f"--chdir={self.home}", *sanitizers,
-                          f"TMPDIR={self.home}", f"PATH={path}/usr/bin:/bin", "bash"])
+                          f"TMPDIR={self.home}", f"PATH={path}{os.path.dirname(PYTHON)}:/usr/bin:/bin",
+                          "bash"])
 
     def check(self, text, output=""):
         return Command("", text, output).check(self.execute)

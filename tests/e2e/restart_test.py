@@ -24,7 +24,7 @@ FAILURE_DETECTION_SECONDS = 10  # gossip would mark a silent host as failed soon
 # Follows docs/internals/formats/restart.md, but responds to the first poll with the packet in its argument.
 # The attached policy has an intention with a field that no release knows.
 FUTURE_MAIN = """
-import os, socket, sys
+import ctypes, os, socket, sys
 def field(number, value):
     return bytes([number << 3 | 2, len(value)]) + value
 old = socket.socket(fileno=3)
@@ -42,7 +42,7 @@ old.send(bytes([0, 8, 7]) + field(3, bytes([8]) + pid))
 draining = main.accept()[0]
 draining.recv(9999)
 intention = field(1, b"id") + field(3, b"a") + field(4, b"b") + bytes([0xF8, 0x7F, 1])
-policy = os.memfd_create("policy")
+policy = ctypes.CDLL(None).memfd_create(b"policy", 0)  # some builds of Python lack os.memfd_create
 os.write(policy, field(1, bytes([8, 5]) + field(2, b"id") + field(3, intention)))
 socket.send_fds(draining, [bytes.fromhex(sys.argv[2])], [policy])
 while draining.recv(9999):

@@ -1,4 +1,4 @@
-"""Lets another user reach the checkout and the build folder below a private directory, such as root's home.
+"""Lets another user reach the checkout, the builds and Python below a private directory, such as a home.
 
 The user's command gets a mount namespace in which an empty tmpfs covers the private directory, and only the
 shared folders are mounted into it. All paths stay the same, and nothing needs to be cleaned up.
@@ -47,8 +47,10 @@ def with_shared_folders(owner=None):
         lines += [["cd", parent], ["mount", "-n", "-t", "tmpfs", "-o", "mode=0755", "shared", parent]]
         for folder in folders:
             if parent in folder.parents:
-                lines += [["mkdir", "-p", folder],
-                          ["mount", "-nc", "--rbind", f"./{folder.relative_to(parent)}", folder]]
+                source = folder.resolve()  # an absolute link would lead into the empty tmpfs
+                if parent.resolve() in source.parents:
+                    source = f"./{source.relative_to(parent.resolve())}"
+                lines += [["mkdir", "-p", folder], ["mount", "-nc", "--rbind", source, folder]]
     if not lines or not _can_mount():
         return []
     mounts = " && ".join(shlex.join(map(str, line)) for line in lines)

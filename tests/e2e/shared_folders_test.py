@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Another user can read the shared folders below a private directory, and nothing else in it."""
 
+import sys
 import tempfile
 from pathlib import Path
 
-from harness import Steps, as_user, expect, run
+from harness import PYTHON, Steps, as_user, expect, run
 from shared_folders import share
 
 
@@ -28,8 +29,25 @@ def check_access(*private):
         expect(secret.exists(), "the mounts are visible outside the command")
 
 
+def check_absolute_link():
+    """Version managers link to their installations like this."""
+    with tempfile.TemporaryDirectory() as home:
+        Path(home, "installed").mkdir()
+        Path(home, "installed", "program").write_text("text")
+        Path(home, "alias").symlink_to(Path(home, "installed"))
+        share(Path(home, "alias"))
+        expect(is_readable(Path(home, "alias", "program")), "the linked folder is unreachable")
+
+
+def check_python():
+    for python in (PYTHON, sys.executable):
+        run([*as_user("nobody"), python, "-c", "import ssl"])
+
+
 steps = Steps()
 steps.step("below a private directory", check_access)
 steps.step("below two private directories", lambda: check_access("my projects"))
 steps.step("a folder that is private itself", lambda: check_access("my projects/clone"))
+steps.step("a link below a private directory", check_absolute_link)
+steps.step("Python", check_python)
 steps.finish()

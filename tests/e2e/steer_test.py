@@ -20,7 +20,7 @@ import threading
 import time
 
 import processes
-from harness import Failed, Steps, as_user, expect, run, waiter
+from harness import PYTHON, Failed, Steps, as_user, expect, run, waiter
 from shared_folders import share
 from unit_privileges import AS_UNIT
 
@@ -222,8 +222,7 @@ def step_callers(host):
         has_cgroup2 = any(line.startswith("0::") for line in own)
     for uid in (1000, 2000):
         code = ("import socket; s = socket.create_connection(('127.128.0.5', 80), 3); print(s.makefile().readline())")
-        _, out, _ = run(["nsenter", f"--net=/run/netns/{host.netns}", "setpriv", "--reuid", str(uid), "--regid", str(uid),
-                         "--clear-groups", "/usr/bin/python3", "-c", code])
+        _, out, _ = run(["nsenter", f"--net=/run/netns/{host.netns}", *as_user(uid), PYTHON, "-c", code])
         expect(f" uid={uid} " in out, f"a caller of user {uid} is told as {out!r}")
         expect(not has_cgroup2 or re.search(r"cgroup=[1-9]", out), f"no cgroup is told: {out!r}")
     return out.strip()
@@ -290,7 +289,7 @@ def step_no_window(host, agent):
 def step_wrong_user(host):
     code = ("import socket; s = socket.socket(socket.AF_UNIX); s.connect('" + host.socket + "'); "
             "s.settimeout(3); print(len(s.recv(1)))")
-    _, out, _ = run(["setpriv", "--reuid", "4321", "--regid", "4321", "--clear-groups", "/usr/bin/python3", "-c", code])
+    _, out, _ = run([*as_user(4321), PYTHON, "-c", code])
     expect(out.strip() == "0", f"user 4321 was not hung up on: {out!r}")
     return "hung up"
 

@@ -70,7 +70,7 @@ class Successors:
         loads = {kind + name: Load(self.a.host, (kind + name).replace(" ", "-"), ("http", url, *words)) for kind, words in kinds.items() for name, url in urls.items()}
         for kind, scheme in {"grpc": "", "websocket": "ws://"}.items():
             wait_until(f"{kind} has a name", lambda kind=kind: self.a.dig(f"{kind}.mesh"), 10)
-            loads[kind] = Load(self.a.host, kind, (kind, f"{scheme}{kind}.mesh:{TALK[kind][0]}"), PYTHON)
+            loads[kind] = Load(self.a.host, kind, (kind, f"{scheme}{kind}.mesh:{TALK[kind][0]}"))
         for _ in range(self.rounds):
             for host in self.hosts:
                 self.managers[host].replace()

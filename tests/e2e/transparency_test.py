@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """Faults that users of HTTP proxies have reported. Each step runs on one host and between two.
 
     transparency_test.py BUILD-FOLDER [STEP...]

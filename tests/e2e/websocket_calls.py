@@ -1,4 +1,4 @@
-"""WebSockets by python3-websockets, for http_clients_test.py; node/websocket.js does the same by npm's ws.
+"""WebSockets by Python's websockets, for http_clients_test.py; node/websocket.js does the same by npm's ws.
 
     websocket_calls.py serve PORT | call URL | stay URL
 """
@@ -9,7 +9,7 @@ import sys
 import websockets
 
 
-async def answer(socket, _path=None):
+async def answer(socket):
     async for data in socket:
         if data == "close":
             return await socket.close(4001, "as asked")
@@ -22,7 +22,7 @@ async def serve(port):
 
 
 async def call(url):
-    async with websockets.connect(url, subprotocols=["echo"], max_size=None) as socket:
+    async with websockets.connect(url, subprotocols=["echo"], max_size=None, proxy=None) as socket:
         assert socket.subprotocol == "echo"
         for data in ("", "hello", "ä" * 100, b"b" * 2_000_000):
             await socket.send(data)
@@ -36,7 +36,7 @@ async def call(url):
 
 async def stay(url):
     """Until somebody closes it; prints with which code."""
-    async with websockets.connect(url, subprotocols=["echo"]) as socket:
+    async with websockets.connect(url, subprotocols=["echo"], proxy=None) as socket:
         print("open", flush=True)
         await socket.wait_closed()
         print(socket.close_code)

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """usage: screenshots.py BUILD FOLDER [--wide]
 
 Plants the incident of docs/incidents.md, and saves the main screens in both themes and at phone width.

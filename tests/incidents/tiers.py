@@ -16,6 +16,7 @@ sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
 from harness import PYTHON, expect, wait_until  # noqa: E402
 from hosts import Network  # noqa: E402
 from mesh import MeshHost, Programs  # noqa: E402
+from shared_folders import with_shared_folders  # noqa: E402
 
 ZONES = {"a": "north", "b": "north", "c": "south", "d": "south"}
 # name: tier, hosts, protocol, whether it has a check, and the calls that each path makes
@@ -158,7 +159,7 @@ class Tiers:
 
     def run_applications(self, letter, plans, log_name):
         command = [PYTHON, os.path.join(HERE, "tiers_app.py"), self.faults_file, json.dumps(plans)]
-        self.on[letter].host.start(command, log_name)
+        self.on[letter].host.start([*with_shared_folders(), *command], log_name)
 
     def problems(self):
         return self.api.json("/v1/mesh/problems")

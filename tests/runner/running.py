@@ -10,19 +10,11 @@ from pathlib import Path
 import pressure
 
 REAPER = Path(__file__).resolve().with_name("reaper.py")
+VENV = REAPER.parents[2] / "build/venv"  # see python_packages in scripts/host.sh
 EXIT_SKIPPED = 77
 CLEANUP_SECONDS = 60  # after SIGTERM, to stop daemons and remove namespaces
 STEADY_NICENESS = -10
 TIME_SCALE = os.environ.get("MESH_TEST_TIME_SCALE") or "3"
-
-
-def system_python_folder(build):
-    """For PATH, because a version manager's python3 starts slowly and other users cannot run it."""
-    folder = build / "test-bin"
-    folder.mkdir(exist_ok=True)
-    with contextlib.suppress(FileExistsError):
-        (folder / "python3").symlink_to("/usr/bin/python3")
-    return folder
 
 
 def raise_priority(leader):
@@ -43,7 +35,7 @@ class RunningTest:
         self.pressures = []
         environment = {"MALLOC_PERTURB_": "165", "MESH_TEST_TMPFS": "1", **os.environ,
                        "MESH_TEST_TIME_SCALE": TIME_SCALE, **test.environment}
-        environment["PATH"] = os.pathsep.join([str(system_python_folder(build)), *os.get_exec_path()])
+        environment["PATH"] = os.pathsep.join([str(VENV / "bin"), *os.get_exec_path()])
         command = [sys.executable, "-BIS", REAPER, *test.command]
         with self.log.open("wb") as log:
             self.process = subprocess.Popen(command, cwd=build, env=environment, stdout=log, stderr=log,

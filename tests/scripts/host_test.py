@@ -28,6 +28,7 @@ class HostTest(unittest.TestCase):
         self.tree = Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, self.tree)
         shutil.copytree(ROOT / "scripts", self.tree / "scripts")
+        shutil.copy(ROOT / ".python-version", self.tree)
         (self.tree / "tests").mkdir()
         shutil.copy(ROOT / "tests/requires", self.tree / "tests")
         (self.tree / "scripts/packages").write_text(PACKAGES)
@@ -55,6 +56,21 @@ class HostTest(unittest.TestCase):
             self.assertEqual(self.shell("tests/requires '[absent]' -- echo ran", **environment),
                              (77, "skipped: this test needs the packages no-such-module no-such-package"))
 
+    def test_the_virtual_environment_follows_its_requirements(self):
+        requirements = self.tree / "tests/requirements.txt"
+        requirements.write_text("# none\n")
+        skipped = (77, "skipped: this test needs Python packages, which scripts/test installs")
+        prefix = "tests/requires pip -- python3 -c 'import sys; print(sys.prefix)'"
+        self.assertEqual(self.shell(prefix), skipped)
+        self.assertEqual(self.shell("umask 077; python_packages", PIP_NO_INDEX="1")[0], 0)
+        self.assertEqual(self.shell(prefix), (0, str(self.tree / "build/venv")))
+        self.assertEqual((self.tree / "build/venv/bin").stat().st_mode & 0o777, 0o755)
+        self.assertEqual(self.shell("offline=true; python_packages"), (0, ""))
+        requirements.write_text("no-such-package==1\n")
+        self.assertRegex(self.shell("offline=true; python_packages || echo continued")[1],
+                         "--offline.*\ncontinued")
+        self.assertEqual(self.shell(prefix), skipped)
+
     def test_a_misspelled_requirement_fails(self):
         self.assertEqual(self.shell("tests/requires rot -- true")[0], 1)
 
@@ -74,7 +90,7 @@ class HostTest(unittest.TestCase):
 
     def test_the_web_ui_is_left_out_without_npm_or_a_network(self):
         choose = 'choose_ui build/x; echo "${meson_options[*]}"'
-        self.assertRegex(self.shell(choose, **self.bare)[1], "npm is not installed\n-Dui=disabled$")
+        self.assertRegex(self.shell(choose, **self.bare)[1], "needs npm and Node.js.*\n-Dui=disabled$")
         self.assertRegex(self.shell(f"build_option --offline; {choose}")[1], "without the web UI.*\n-Dui=dis")
         self.assertEqual(self.shell("build_option --offline; node_packages"), (1, ""))
 

@@ -20,6 +20,7 @@ class ReleaseCheckTest(unittest.TestCase):
         self.checkout = self.folder / "checkout"
         shutil.copytree(ROOT / "scripts", self.checkout / "scripts")
         shutil.copy(ROOT / ".gitignore", self.checkout)
+        shutil.copy(ROOT / ".python-version", self.checkout)
         (self.checkout / "product").write_text("committed\n")
         self.git("init")
 

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """usage: apis_test.py BUILD [SCREENSHOT_FOLDER]
 
 The UI's pages for APIs, consumers and gateway certificates, on one host with Pebble as the CA. Needs root.

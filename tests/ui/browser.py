@@ -51,7 +51,9 @@ class Browser:
             options.add_argument(flag)
         options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
         options.ignore_local_proxy_environment_variables()
-        self.driver = webdriver.Chrome(service=Service(shutil.which("chromedriver")), options=options)
+        driver = shutil.which("chromedriver")  # without a path, Selenium downloads one and sends statistics
+        expect(driver, "chromedriver is missing; see [browser] in scripts/packages")
+        self.driver = webdriver.Chrome(service=Service(driver), options=options)
         self.driver.set_script_timeout(120)
         self.run = self.driver.execute_script
         self.base = base

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """usage: demo_journeys_test.py BUILD
 
 Starts the demo with --keep, and finds and fixes its planted problems from the web UI's overview.

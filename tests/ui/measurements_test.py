@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """usage: measurements_test.py BUILD [FOLDER]
 
 Checks a database's figures and a problem's path, in the UI and in meshctl. Saves screenshots in FOLDER.

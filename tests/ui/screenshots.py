@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """usage: screenshots.py BUILD FOLDER
 
 Saves every view and dialog in both themes, at widths of 390, 1280 and 1920 pixels. Needs root.

@@ -12,6 +12,7 @@ sys.path.insert(0, os.path.join(HERE, "..", "e2e"))
 from harness import PYTHON, expect, wait_until  # noqa: E402
 from hosts import Network  # noqa: E402
 from mesh import MeshHost, Programs  # noqa: E402
+from shared_folders import with_shared_folders  # noqa: E402
 
 # name: hosts, protocol, latency in ms, error share
 SERVICES = {"storefront": ("ab", "http", 30, 0), "checkout": ("bc", "http", 45, 0),
@@ -80,7 +81,8 @@ class Shop:
             plans.append({"uid": 50000 + port, "server": [port, latency, errors, (name, letter) != FAILING],
                           "calls": [[bind, *call[2:]] for bind, call in calls if letter == hosts[-1]]})
         host.add_service_file("shop", json.dumps({"services": services}))
-        host.host.start([PYTHON, os.path.join(HERE, "shop_app.py"), json.dumps(plans)], "shop")
+        command = [*with_shared_folders(), PYTHON, os.path.join(HERE, "shop_app.py"), json.dumps(plans)]
+        host.host.start(command, "shop")
 
     def set_intention(self, source, destination, action, **fields):
         self.api.put(f"/v1/connect/intentions/exact?source={source}&destination={destination}",

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """usage: sso_test.py BUILD [SCREENSHOT_FOLDER]
 
 Signs in to the web UI with Chromium and a real OpenID Connect provider, in a namespace with no route out.

@@ -1,4 +1,4 @@
-#!/usr/bin/python3
+#!/usr/bin/env python3
 """usage: ui_test.py BUILD GROUP_OR_STEP...
 
 Uses the web UI in Chromium against a real mesh, and verifies the results through the API and meshctl.

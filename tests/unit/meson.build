@@ -61,7 +61,7 @@ unit_net_tls = executable('unit_net_tls',
   cpp_args: '-DMBEDTLS_ALLOW_PRIVATE_ACCESS',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [net, mbedtls, unit_test_dep])
 test('unit_net_tls', unit_net_tls, timeout: 120)
-test('tls_go', find_program('net/tls/go_test.sh'), args: unit_net_tls, suite: 'full', timeout: 300)
+test('tls_go', requires, args: ['tool:go', '--', files('net/tls/go_test.sh'), unit_net_tls], suite: 'full', timeout: 300)
 
 if run_command(preprocess, '-includegnutls/gnutls.h', '-includeopenssl/ssl.h', check: false).returncode() == 0
   other_tls = [cpp.find_library('gnutls'), cpp.find_library('ssl'), cpp.find_library('crypto')]

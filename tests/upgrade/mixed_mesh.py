@@ -128,8 +128,7 @@ class MixedMesh(Servers):
             for name, words in (("http", ("http", "http://web.mesh:8080/", "--threads", "2")),
                                 ("tcp", ("http", "http://opaque.mesh:8080/", "--per-connection", "2")),
                                 ("grpc", ("grpc", "grpc.mesh:7001"))):
-                self.loads[f"{name} from {host.name}"] = Load(host.host, name, (*words, "--rate", "10"),
-                                                              PYTHON)
+                self.loads[f"{name} from {host.name}"] = Load(host.host, name, (*words, "--rate", "10"))
         self.connections = [OpenConnection(host, "echo", ECHO_PORT) for host in (self.server, self.agent)]
         self.write_through(self.agent)
         return "HTTP, TCP, gRPC, two long-lived connections and KV writes"

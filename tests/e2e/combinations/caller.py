@@ -117,7 +117,8 @@ class WebSocketLink(Link):
 
     async def connect(self):
         self.connection = await websockets.connect(f"ws://{self.name}:{self.kind.port}/", host=self.ip,
-                                                   compression=None, ping_interval=None, open_timeout=None)
+                                                   proxy=None, open_timeout=None,
+                                                   compression=None, ping_interval=None)
 
     async def exchange(self, data):
         await self.connection.send(data)

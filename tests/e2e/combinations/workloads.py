@@ -3,7 +3,7 @@
 import signal
 from pathlib import Path
 
-from harness import expect
+from harness import PYTHON, expect
 
 E2E = Path(__file__).resolve().parents[1]
 
@@ -13,7 +13,7 @@ class Workloads:
 
     def start_workload(self, module, name, user, kinds, *words):
         lab = self.lab
-        command = ["env", f"PYTHONPATH={E2E}", "RES_OPTIONS=timeout:30", "/usr/bin/python3", "-m",
+        command = ["env", f"PYTHONPATH={E2E}", "RES_OPTIONS=timeout:30", PYTHON, "-m",
                    f"combinations.{module}", str(lab.journal), name, self.sockets, *words,
                    *(kind.name for kind in kinds)]
         self.workloads.append(self.host.start(command, f"{module}-{user}", user, stop_signal=signal.SIGKILL,
