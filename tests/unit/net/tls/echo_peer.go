@@ -32,10 +32,7 @@ func (f fragmenter) Write(data []byte) (int, error) {
 	end := header + int(data[3])<<8 + int(data[4])
 	var out []byte
 	for at := header; at < end; at += piece {
-		part := data[at:end]
-		if len(part) > piece {
-			part = part[:piece]
-		}
+		part := data[at:min(at+piece, end)]
 		out = append(append(out, handshake, data[1], data[2], 0, byte(len(part))), part...)
 	}
 	_, err := f.Conn.Write(append(out, data[end:]...))
@@ -62,7 +59,7 @@ func main() {
 		fmt.Println(listener.Addr())
 		next = func() *tls.Conn { return tls.Server(fragmenter{must(listener.Accept())}, config) }
 	}
-	for n := 0; n < 2; n++ {
+	for range 2 {
 		connection := next()
 		must(io.Copy(connection, connection))
 		fmt.Println("resumed:", connection.ConnectionState().DidResume)
