@@ -2,7 +2,7 @@
 
 import os
 
-from family import Family, fetched, find
+from family import Family, fetched
 
 
 class NodeConsul(Family):
@@ -10,11 +10,11 @@ class NodeConsul(Family):
 
     def version(self):
         self.env["NODE_PATH"] = fetched("node", "node_modules")
-        return self.run(find("node"), "--print", "require('consul/package.json').version")
+        return self.run("node", "--print", "require('consul/package.json').version")
 
     def part(self, name):
         def step():
-            return self.run(find("node"), os.path.join(os.path.dirname(__file__), "node", "consul.js"), name).strip()
+            return self.run("node", os.path.join(os.path.dirname(__file__), "node", "consul.js"), name).strip()
         step.__name__ = name
         return step
 

@@ -6,7 +6,7 @@ PROXYLESS_CLIENTS and PROXYLESS_STEPS select some of them, as comma-separated na
 import os
 
 import mesh
-from family import SECONDS_MAX, Family, fetched, find
+from family import SECONDS_MAX, Family, fetched
 from harness import DEBIAN_PYTHON, run
 from hosts import NETNS_ETC, Network
 from proxyless import PEER, Proxyless
@@ -51,7 +51,7 @@ class ProxylessGrpc(Family):
     def connect(self, client):
         if client == "grpc-js":
             script = os.path.join(os.path.dirname(__file__), "grpc", "client.js")
-            return self.test.connect([find("node"), script], NODE_PATH=fetched("grpc-node", "node_modules"))
+            return self.test.connect(["node", script], NODE_PATH=fetched("grpc-node", "node_modules"))
         if client == "grpcio":
             return self.test.connect()
         # While all its calls fail immediately, grpcio 1.51 polls too rarely to finish a TLS handshake.

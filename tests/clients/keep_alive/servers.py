@@ -190,10 +190,13 @@ class Uvicorn(KeepAlive):
 
 
 class Node(KeepAlive):
-    package = "nodejs"
+    package = "Node.js"
+
+    def package_version(self, package):
+        return self.run("node", "--version").strip()
 
     def serve(self):
-        return [find("node"), "--eval", NODE, str(self.port)]
+        return ["node", "--eval", NODE, str(self.port)]
 
 
 class Tomcat(KeepAlive):
