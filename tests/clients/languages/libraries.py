@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from clustered import expect_closed
-from family import FETCHED, ROOT, SECONDS_MAX, becomes, fetched, find, has, same
+from family import FETCHED, ROOT, SECONDS_MAX, becomes, fetched, has, same
 from harness import expect
 from languages.grpc_differential import GrpcDifferential
 from languages.two_hosts import PORTS, USERS
@@ -188,7 +188,7 @@ class Go(Language):
     language, example_file = "go", "go/main.go"
 
     def installed(self):
-        listing = self.run(find("go"), "version", "-m", fetched("languages", "driver"))
+        listing = self.run("go", "version", "-m", fetched("languages", "driver"))
         modules = {"grpc-go": "google.golang.org/grpc", "go-spiffe": "go-spiffe/v2",
                    "consul/api": "consul/api"}
         return {name: re.search(rf"{module}\tv(\S+)", listing)[1] for name, module in modules.items()}

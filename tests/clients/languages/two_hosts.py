@@ -4,12 +4,15 @@ import contextlib
 import functools
 import json
 import os
+import shutil
 import tempfile
+from pathlib import Path
 
 import mesh
+import shared_folders
 from clustered import configure
 from control_groups import Group, own_group
-from family import FETCHED, ROOT, SECONDS_MAX, Family, becomes, fetched, find, has, same
+from family import FETCHED, ROOT, SECONDS_MAX, Family, becomes, fetched, has, same
 from harness import run
 from hosts import NETNS_ETC, Network
 from languages.drivers import Driver
@@ -131,8 +134,12 @@ class Site(Family):
                 "SPIFFE_ENDPOINT_SOCKET": f"unix://{socket}"}
 
     def java(self, user, project, main):
+        """Uses the JDK on PATH, which compiled the project. find() would prefer Debian's older one."""
+        java = Path(shutil.which("java")).resolve()
+        shared_folders.share(java.parents[1])
         target = f"{self.fetched}/languages/{project}/target"
-        return [find("java"), *JVM, f"-Djava.io.tmpdir={self.home(user)['HOME']}",
+        return [str(java), *JVM, "--enable-native-access=ALL-UNNAMED",
+                f"-Djava.io.tmpdir={self.home(user)['HOME']}",
                 "-cp", f"{target}/classes:{target}/dependency/*", f"example.{main}"]
 
     @property
