@@ -41,7 +41,7 @@ public class Orders {
     return stub.check(HealthCheckRequest.getDefaultInstance()).getStatus().name();
   }
 
-  public static void main(String[] args) {
+  static void main(String[] args) {
     SpringApplication.run(Orders.class, args);
   }
 }

@@ -3,14 +3,13 @@ package example;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
+import module java.base;
+
 import com.google.gson.Gson;
 import io.grpc.*;
 import io.grpc.xds.XdsChannelCredentials;
 import io.spiffe.svid.jwtsvid.JwtSvid;
 import io.spiffe.workloadapi.*;
-import java.io.*;
-import java.util.*;
-import java.util.concurrent.*;
 
 /** grpc-java and java-spiffe. ../README.md describes the commands. */
 public class Driver {
@@ -174,7 +173,7 @@ public class Driver {
     OUTPUT.println(JSON.toJson(line));
   }
 
-  public static void main(String[] args) {
+  static void main() {
     System.setOut(System.err);  // for the libraries' logs
     new BufferedReader(new InputStreamReader(System.in, UTF_8)).lines().forEach(line -> THREADS.execute(() -> {
       var command = JSON.fromJson(line, Command.class);
