@@ -1,15 +1,13 @@
-"""A collector of traces on a host, whose bytes npm's protobufjs decodes with OpenTelemetry's schema.
+"""A collector of traces on a host, whose bytes OpenTelemetry's own package for Python decodes.
 
 A request that the decoder does not understand as a whole fails.
 """
 
 import base64
-import json
 import os
-import subprocess
 import sys
 
-from harness import NODE_MODULES, expect, need_node_modules
+from harness import expect
 
 # Keeps each request in a file of its own.
 COLLECTOR = """
@@ -32,7 +30,17 @@ class Handler(http.server.BaseHTTPRequestHandler):
 http.server.ThreadingHTTPServer(("127.0.0.1", 4318), Handler).serve_forever()
 """
 
-DECODER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "node", "otlp.js")
+
+def decode(path):
+    # The benchmarks use COLLECTOR without these packages.
+    from google.protobuf.json_format import MessageToDict
+    from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
+    with open(path, "rb") as file:
+        data = file.read()
+    request = ExportTraceServiceRequest.FromString(data)
+    request.DiscardUnknownFields()
+    expect(request.ByteSize() == len(data), f"{path}: {request.ByteSize()} of {len(data)} bytes are understood")
+    return MessageToDict(request)
 
 
 class Span:
@@ -58,7 +66,6 @@ class Collector:
     """Listens on the host's 127.0.0.1:4318 until the host goes."""
 
     def __init__(self, host):
-        need_node_modules()
         self.folder = host.path("traces")
         os.makedirs(self.folder)
         host.start([sys.executable, "-c", COLLECTOR, self.folder], "collector")
@@ -68,10 +75,5 @@ class Collector:
         names = sorted(os.listdir(self.folder))
         expect(not any(name.endswith(".wrong") for name in names), f"requests to a wrong path or of a wrong type: {names}")
         files = [os.path.join(self.folder, name) for name in names if name.endswith(".request")]
-        if not files:
-            return []
-        decoded = subprocess.run(["node", DECODER, *files], env=os.environ | {"NODE_PATH": NODE_MODULES},
-                                 capture_output=True, text=True, timeout=60)
-        expect(decoded.returncode == 0, f"the decoder says: {decoded.stderr[-2000:]}")
-        return [Span(span, of["resource"]) for request in json.loads(decoded.stdout) for of in request["resourceSpans"]
+        return [Span(span, of["resource"]) for request in map(decode, files) for of in request["resourceSpans"]
                 for scope in of["scopeSpans"] for span in scope["spans"]]

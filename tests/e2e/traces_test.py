@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Traces of HTTP requests between two hosts, decoded with OpenTelemetry's schema.
+"""Traces of HTTP requests between two hosts, read by OpenTelemetry's own decoder.
 
     traces_test.py BUILD-FOLDER
 """
