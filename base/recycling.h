@@ -49,7 +49,7 @@ constexpr std::size_t bytes_of(std::size_t size_class) { return size_class * 16 
 // then cannot choose the next allocation, and usually leaves a misaligned link.
 class FreeBlock {
  public:
-  explicit FreeBlock(FreeBlock* next) : link_(reinterpret_cast<std::uintptr_t>(next) ^ mask()) {}
+  explicit FreeBlock(FreeBlock* next) : link_(reinterpret_cast<std::uintptr_t>(next)) { link_ ^= mask(); }
 
   [[nodiscard]] FreeBlock* next() const {
     const std::uintptr_t address = link_ ^ mask();

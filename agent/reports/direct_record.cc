@@ -13,6 +13,7 @@ MESH_MESSAGE_TABLE(StoredDirectRecord, MESH_STORED_DIRECT_RECORD_FIELDS)
 
 namespace {
 
+// NOLINTNEXTLINE(bugprone-return-const-ref-from-parameter): the rows are elements of a map
 const model::DirectFlow& flow_in(const model::DirectFlow& row) { return row; }
 const model::DirectFlow& flow_in(const DirectCaller& row) { return row.flow; }
 

@@ -45,7 +45,8 @@ class StreamStatusResponder final : public Responder {
     auto on_status = [next = std::move(next_), head = std::move(headers), body,
                       pretty = pretty_](const Result<Bytes>& response) mutable {
       auto merged = merge_stream_status(*body, response, pretty);
-      next->send(std::move(head), merged.ok() ? net::share(std::move(*merged)) : body);
+      if (!merged.ok()) return next->send(std::move(head), body);
+      next->send(std::move(head), net::share(std::move(*merged)));
     };
     parts_.servers.request({model::kPeeringStatusPath}, encode(request_),
                            parts_.loop.now() + kStreamStatusTimeout, std::move(on_status));

@@ -56,8 +56,7 @@ TEST_CASE("http2: what is not consumed fills the stream's window and stops its s
   pair.server.consume_at_once = false;
   StreamRecord slow, fast;
   StreamRecord& slow_at_server = pair.ask(slow, false);
-  int sent = 0;
-  while (slow.stream->send(Bytes(64 * 1024, 's'))) ++sent;
+  while (slow.stream->send(Bytes(64 * 1024, 's'))) continue;
   REQUIRE(wait_for(pair.loop, [&] { return slow_at_server.body.size() == 64 * 1024; }));
   pair.server.consume_at_once = true;
   StreamRecord& fast_at_server = pair.ask(fast, false);
