@@ -21,7 +21,7 @@ subdir('lint')
 # Not has_header(), which would remember a miss after scripts/test has installed the package.
 preprocess = [cpp.cmd_array(), get_option('cpp_args'), '-M', '-x', 'c++', '/dev/null']
 if get_option('unit_tests') and run_command(preprocess, '-includedoctest/doctest.h', check: false).returncode() == 0
-  doctest = declare_dependency(compile_args: '-fexceptions')
+  doctest = declare_dependency(compile_args: ['-fexceptions', '-Wno-cpp'])  # with clang, it includes the obsolete <ciso646>
   subdir('unit')
 elif get_option('unit_tests')
   test('unit', requires, args: ['lacks:doctest', '--'])

@@ -89,7 +89,7 @@ MonoTime attempt_deadline(const HostTarget& target, MonoTime now) {
 }
 
 HostDial::HostDial(net::Loop& loop, net::HandshakePool& pool, const HostTarget& target, OnDone on_done)
-    : loop_(loop), pool_(pool), target_(target), on_done_(std::move(on_done)) {
+    : pool_(pool), target_(target), on_done_(std::move(on_done)) {
   const MonoTime now = loop.now();
   MonoTime deadline = attempt_deadline(target, now);
   if (target.connect_timeout != Duration{} && target.connect_timeout < deadline - now) deadline = now + target.connect_timeout;

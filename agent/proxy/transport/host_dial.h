@@ -85,7 +85,6 @@ class HostDial {
   void secured(Result<std::unique_ptr<net::TlsStream>> result);
   void finish(std::variant<SecuredHost, DialFailure> result);
 
-  net::Loop& loop_;
   net::HandshakePool& pool_;
   const HostTarget& target_;
   OnDone on_done_;
