@@ -85,7 +85,7 @@ if cpp.get_id() == 'clang'
   add_project_arguments(clang_pch_args, language: 'cpp')
 endif
 if get_option('quick') and (cpp.get_id() != 'clang' or get_option('optimization') != '0' or get_option('b_sanitize') not in ['none', 'thread'])
-  error('-Dquick=true needs CXX=clang++, -Doptimization=0 and no sanitizer other than ThreadSanitizer')
+  error('-Dquick=true needs CXX=clang++-22, -Doptimization=0 and no sanitizer other than ThreadSanitizer')
 endif
 
 threads = dependency('threads')

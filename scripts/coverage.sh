@@ -3,7 +3,7 @@
 
 configure_coverage() {
   # meson's test of the compiler would write default.profraw into the checkout.
-  LLVM_PROFILE_FILE=/dev/null quick "$1" -Dcpp_link_args=-fprofile-instr-generate \
+  LLVM_PROFILE_FILE=/dev/null LDFLAGS=-fprofile-instr-generate quick "$1" \
     -Dcpp_args='-fprofile-instr-generate=/dev/null -fcoverage-mapping -mllvm -runtime-counter-relocation'
 }
 

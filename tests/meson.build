@@ -279,7 +279,7 @@ test('e2e_operations_teams', requires, args: [needs_bpf, '--', files('operations
 test('operations_model', find_program('operations/model_test.py'))
 
 # The runner gives the suite 'steady' priority, because the mesh would report starved applications as slow.
-incidents = [needs_bpf, '--', files('incidents/incidents_test.py'), build_root]
+incidents = [needs_bpf, 'pip', '--', files('incidents/incidents_test.py'), build_root]
 test('e2e_incident', requires, args: [incidents, '--only', 'TCP service without a check'], depends: e2e_programs,
   suite: ['e2e', 'steady'], timeout: 300)
 steady = ['e2e', 'full', 'steady']

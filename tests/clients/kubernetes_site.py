@@ -321,11 +321,12 @@ class Site(contextlib.ExitStack):
                 (tree / "usr" / folder).mkdir(parents=True, exist_ok=True)
                 run(["strip", "--strip-debug", "-o",
                      str(tree / "usr" / folder / Path(source).name), source], timeout=120)
+            gcc_libraries = Path(run(["g++", "-print-file-name=libstdc++.so"])[1].strip()).resolve().parent
             run([
                 PYTHON, "-B", f"{ROOT}/packaging/image/build.py",
                 str(tree),
                 fetched("image"), ARCH, tag,
-                str(path), f"--libraries={LIBRARIES}"], timeout=300)
+                str(path), f"--libraries={gcc_libraries}", f"--libraries={LIBRARIES}"], timeout=300)
         for node in self.nodes:
             node.import_image(path)
         return json.loads(run(["tar", "-xOf", str(path), "manifest.json"], timeout=60)[1])[0]["RepoTags"][0]

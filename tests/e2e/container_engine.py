@@ -29,11 +29,19 @@ STORAGE = '[storage]\ndriver = "vfs"\ngraphroot = "{folder}/storage"\nrunroot = 
 ETC = "passwd group nsswitch.conf hosts protocols services ld.so.cache alternatives containers".split()
 
 # Arguments: the private /etc, the host's resolv.conf, the engine's /usr and where to keep that visible.
+# The engines write to /opt, which may also hold Python and GCC's libraries.
 SANDBOX = """set -e
 mount --bind "$1" "$0/resolv.conf"
 mount --rbind "$0" /etc
 mount --bind "$2" "$3"
-for folder in /run /var/lib /opt; do mount -t tmpfs -o mode=755 none $folder; done
+for folder in /run /var/lib; do mount -t tmpfs -o mode=755 none $folder; done
+cd /opt
+mount -t tmpfs -o mode=755 none /opt
+for name in *; do
+  case $name in cni | containerd | meshd-nomad) continue ;; esac
+  if [ -d "$name" ]; then mkdir "/opt/$name" && mount --no-canonicalize --rbind "$name" "/opt/$name"; fi
+done
+cd "$OLDPWD"
 mount --make-shared /run
 echo ready
 exec sleep infinity

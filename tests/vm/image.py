@@ -54,6 +54,8 @@ def install(root, program, folder):
     for library in re.findall(r"(/\S+) \(0x", libraries):
         if "/lib/meshd/" in library:  # bundled with a packaged program
             write(root, f"usr/lib/meshd/{Path(library).name}", Path(library).read_bytes(), 0o755)
+        elif not library.startswith(("/lib", "/usr/lib")):  # the guest does not search a compiler's folder
+            write(root, f"usr/lib/{Path(library).name}", Path(library).read_bytes(), 0o755)
         elif not (root / library[1:]).exists():
             write(root, library, Path(library).read_bytes(), 0o755)
 
