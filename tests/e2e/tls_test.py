@@ -136,14 +136,15 @@ class Tls:
         names = []
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(f"{self.folder}/p256.crt", f"{self.folder}/p256.key")
-        context.sni_callback = lambda _socket, name, _context: names.append(name)
+        context.sni_callback = lambda _socket, name, _context: names[-1].add(name)
         for fields in ({}, {"TLSServerName": "site.example"}):
+            names.append(set())  # a HelloRetryRequest makes the client send the name twice
             with socket.create_server(("127.0.0.1", 0)) as listener:
                 listener.settimeout(20)
                 check = self.register(listener.getsockname()[1], **fields)
                 context.wrap_socket(listener.accept()[0], server_side=True).close()
                 self.agent.http.put(f"/v1/agent/check/deregister/{check}")
-        expect(names == [None, "site.example"], names)
+        expect(names == [{None}, {"site.example"}], names)
         return "only host names are"
 
     def api_serves_restricted_clients(self):
