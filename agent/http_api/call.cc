@@ -5,6 +5,7 @@
 #include "agent/http_api/hidden_listing.h"
 #include "agent/http_api/mesh/parts.h"
 #include "agent/http_api/read_headers.h"
+#include "agent/http_api/try_apply.h"
 #include "base/telemetry/log.h"
 #include "base/text/message_decoder.h"
 #include "base/text/time_text.h"
@@ -267,7 +268,7 @@ Duration Call::reconnect_wait() const {
   return std::clamp(parts_.silence_timeout / 2, kReconnectWaitMin, kReconnectWaitMax);
 }
 
-void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
+void try_apply(std::unique_ptr<Call> call, model::Command command, OnApplied then) {
   if (const Status here = call->check_datacenter(); !here.ok()) return call->fail(here.error());
   if (const Status may = check_permissions(*call, command); !may.ok()) return call->fail(may.error());
   if (const Status known = check_cas_level(call->view().catalog, command); !known.ok() && !call->is_forwarded())
@@ -288,8 +289,17 @@ void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
   const std::uint32_t level = command.level;
   servers.apply(std::move(command), std::move(token), deadline,
                 [call = std::move(call), level, then = std::move(then)](const Result<model::CommandResult>& result) mutable {
-                  result.ok() ? then(std::move(call), *result) : call->fail(with_level_hint(*call, level, result.error()));
+                  if (result.ok()) return then(std::move(call), result);
+                  const Error why = with_level_hint(*call, level, result.error());
+                  then(std::move(call), why);
                 });
+}
+
+void apply_then(std::unique_ptr<Call> call, model::Command command, Then then) {
+  try_apply(std::move(call), std::move(command),
+            [then = std::move(then)](std::unique_ptr<Call> done, const Result<model::CommandResult>& result) mutable {
+              result.ok() ? then(std::move(done), *result) : done->fail(result.error());
+            });
 }
 
 void apply(std::unique_ptr<Call> call, model::Command command, void (*answer)(Call&, const model::CommandResult&)) {

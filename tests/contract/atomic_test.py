@@ -82,7 +82,9 @@ def racing_large_entries_do_not_mix(agent):
             http = (server, other)[numbered[0]].socket.http
             return http.call("PUT", "/v1/config", json.dumps(numbered[1]))[0]
         with ThreadPoolExecutor(2) as pool:
-            return [status == 200 for status in pool.map(status, enumerate(sides))]
+            statuses = list(pool.map(status, enumerate(sides)))
+        expect(set(statuses) <= {200, 409}, f"only a conflict may fail a write: {statuses}")
+        return [status == 200 for status in statuses]
 
     def by_files(sides):
         files = [write(suite.path(f"{number}.json"), json.dumps(side)) for number, side in enumerate(sides)]
@@ -97,7 +99,7 @@ def racing_large_entries_do_not_mix(agent):
         succeeded = race(sides)
         found = sources(get("", "config/service-intentions/large")(agent))
         expect(any(ok and found == sources(side) for ok, side in zip(succeeded, sides)),
-               f"{race.__name__}: {succeeded}: {found}")
+               f"{race.__name__}: {succeeded}: {len(found)} sources: {found[:50]}")
 
 
 def deleted_objects_stay_deleted():

@@ -7,6 +7,7 @@
 
 #include "agent/http_api/mesh/fresh_view.h"
 #include "agent/http_api/mesh/intention_batches.h"
+#include "agent/http_api/try_apply.h"
 #include "agent/http_api/v1/shapes.h"
 #include "base/schema/message_json.h"
 #include "base/text/regex_scope.h"
@@ -127,11 +128,19 @@ void write_all(std::unique_ptr<Call> call, std::vector<model::Command> commands,
                 });
 }
 
-void replace_atomically(std::unique_ptr<Call> call, model::IntentionBatchCommand batch) {
-  const bool plain_deletion = batch.writes.empty() && !batch.cas;  // for which Consul returns an empty object
-  apply_then(std::move(call), model::make_command(std::move(batch)), [plain_deletion](std::unique_ptr<Call> done, const model::CommandResult& result) {
-    plain_deletion ? done->reply_json("{}") : answer_applied(*done, result);
-  });
+using Replace = void (*)(std::unique_ptr<Call>, model::IntentionBatchCommand);
+
+// The servers may have more rules to replace than this agent has seen. The call then goes to `if_too_large`, if there is one.
+void replace_atomically(std::unique_ptr<Call> call, model::IntentionBatchCommand batch, Replace if_too_large = nullptr) {
+  model::Command command = model::make_command(model::IntentionBatchCommand(batch));
+  try_apply(std::move(call), std::move(command),
+            [batch = std::move(batch), if_too_large](std::unique_ptr<Call> done, const Result<model::CommandResult>& result) mutable {
+              if (!result.ok() && result.error().cause == ErrorCause::NoAtomicWrite && if_too_large != nullptr)
+                return if_too_large(std::move(done), std::move(batch));
+              if (!result.ok()) return done->fail(result.error());
+              const bool plain_deletion = batch.writes.empty() && !batch.cas;  // for which Consul returns an empty object
+              plain_deletion ? done->reply_json("{}") : answer_applied(*done, *result);
+            });
 }
 
 // An entry beyond the limits of one command takes several. Older servers need a command for each rule, and so does a
@@ -152,14 +161,18 @@ void replace_with_fresh_view(std::unique_ptr<Call> call, model::IntentionBatchCo
   write_all(std::move(call), std::move(*commands), 0, std::move(answer));
 }
 
-void replace_entry(std::unique_ptr<Call> call, Result<model::IntentionBatchCommand> batch) {
-  if (!batch.ok()) return call->fail(batch.error());
-  if (check_atomic(*call, *batch).ok()) return replace_atomically(std::move(call), std::move(*batch));
+void refresh_and_replace(std::unique_ptr<Call> call, model::IntentionBatchCommand batch) {
   if (!call->view().replica_ready || !call->view().connected)
     return call->fail(error(Code::Unavailable, "this agent's catalog is not current, so it cannot tell which intentions to delete; retry later"));
-  with_fresh_view(std::move(call), kWriteTime, [wanted = std::move(*batch)](std::unique_ptr<Call> fresh) mutable {
+  with_fresh_view(std::move(call), kWriteTime, [wanted = std::move(batch)](std::unique_ptr<Call> fresh) mutable {
     replace_with_fresh_view(std::move(fresh), std::move(wanted));
   });
+}
+
+void replace_entry(std::unique_ptr<Call> call, Result<model::IntentionBatchCommand> batch) {
+  if (!batch.ok()) return call->fail(batch.error());
+  if (!check_atomic(*call, *batch).ok()) return refresh_and_replace(std::move(call), std::move(*batch));
+  replace_atomically(std::move(call), std::move(*batch), refresh_and_replace);
 }
 
 }  // namespace

@@ -298,6 +298,7 @@ void ApiFixture::serve_all() {
   serve<model::ApplyRequest>(model::kApplyPath, [this](const model::ApplyRequest& request) {
     commands.push_back(request.command);
     command_token = request.token;
+    if (next_rejection) return Result<Bytes>(*std::exchange(next_rejection, std::nullopt));
     next_result.index = catalog.index() + 1;
     return Result<Bytes>(encode(next_result));
   });

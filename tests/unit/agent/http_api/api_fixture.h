@@ -86,6 +86,7 @@ class ApiFixture {
   std::vector<model::Command> commands;  // that the servers got
   std::string command_token;             // with the last one
   model::CommandResult next_result;      // what they answer, with applied as given; index is filled in
+  std::optional<Error> next_rejection;   // instead, once
   std::vector<model::JoinTokenCreateRequest> join_tokens;
   std::vector<model::KeyringRequest> keyring;
   std::vector<model::CaRequest> ca;

@@ -22,6 +22,14 @@ struct Lagging : ApiFixture {
     catalog = catalog.with_changes({catalog.index() + 1, {std::move(row)}}).value();
   }
 
+  void store_rule(std::size_t number) {
+    model::Intention rule{.id = fmt::format("1c0d0000-0000-4000-8000-{:012}", number),
+                          .source = fmt::format("old-{}", number),
+                          .destination = "db"};
+    rule.modify_index = catalog.index() + 1;
+    store({model::kTableIntentions, rule.id, encode(rule)});
+  }
+
   const model::Command& command_for(net::HttpMethod method, const std::string& target,
                                     std::string_view body = {}) {
     const auto request = start(method, target, Bytes(body));
@@ -56,16 +64,26 @@ TEST_CASE("with older servers, an entry deletes a source that the agent had not 
   EXPECT_EQ(at.commands[1].intention_delete()->source, "intern");
 }
 
+TEST_CASE("an entry is written in steps if only the servers know how large it is") {
+  Lagging at;
+  for (std::size_t number = 0; number <= model::kIntentionBatchRulesMax; ++number) at.store_rule(number);
+  at.next_rejection = model::check_batch_size(at.catalog, {.destination = "db", .replace = true}).error();
+  const auto request = at.start(net::HttpMethod::Put, "/v1/config", Bytes(kEntry));
+  REQUIRE(at.wait([&] { return at.barriers != 0 || request->done; }));
+  const std::uint64_t index = at.catalog.index();
+  at.publish();
+  REQUIRE(at.wait([&] { return at.commands.size() == 2; }));
+  EXPECT(at.commands[0].intention_batch()->replace);
+  EXPECT(at.commands[1].intention_batch()->cas == index);
+  at.store_rule(0);
+  at.publish();
+  REQUIRE(at.wait([&] { return request->done; }));
+  EXPECT_EQ(request->response->status, 200);
+}
+
 TEST_CASE("an entry that needs several commands stops at another writer's change") {
   Lagging at;
-  const auto store_rule = [&at](std::size_t number) {
-    model::Intention rule{.id = fmt::format("1c0d0000-0000-4000-8000-{:012}", number),
-                          .source = fmt::format("old-{}", number),
-                          .destination = "db"};
-    rule.modify_index = at.catalog.index() + 1;
-    at.store({model::kTableIntentions, rule.id, encode(rule)});
-  };
-  for (std::size_t number = 0; number <= model::kIntentionBatchRulesMax; ++number) store_rule(number);
+  for (std::size_t number = 0; number <= model::kIntentionBatchRulesMax; ++number) at.store_rule(number);
   at.publish();
   const auto request = at.start(net::HttpMethod::Put, "/v1/config", Bytes(kEntry));
   REQUIRE(at.wait([&] { return !at.commands.empty(); }));
@@ -74,7 +92,7 @@ TEST_CASE("an entry that needs several commands stops at another writer's change
   EXPECT_EQ(at.commands[0].intention_batch()->writes.size(), 1U);
   int status = 409;
   SUBCASE("none: the next step requires the index of the first") {
-    store_rule(0);
+    at.store_rule(0);
     index = at.catalog.index();
     status = 200;
   }
@@ -83,11 +101,11 @@ TEST_CASE("an entry that needs several commands stops at another writer's change
     status = 200;
   }
   SUBCASE("one that the agent has seen") {
-    store_rule(0);
-    store_rule(1);
+    at.store_rule(0);
+    at.store_rule(1);
   }
   SUBCASE("one that only the servers know") {
-    store_rule(0);
+    at.store_rule(0);
     index = at.catalog.index();
     at.next_result.applied = false;
   }
