@@ -30,6 +30,7 @@ constexpr KnownMessage kKnownMessages[] = {
     {ErrorCause::UndecodableRequest, "*has a key that is too long"},
     {ErrorCause::InvalidDuration, "* is not a duration*", Code::Invalid},
     {ErrorCause::MissingSession, "invalid session \"\""},
+    {ErrorCause::NoAtomicWrite, "one write can change at most *", Code::Unsupported},
     {ErrorCause::GossipKeyPending, "this would disconnect live hosts*"},
     {ErrorCause::PeerUnreachable, "*cannot connect to peer*"},
     // The local gateway quotes the remote gateway's rejection in parentheses.
