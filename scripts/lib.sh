@@ -157,7 +157,7 @@ release() {
 
 # quick FOLDER OPTION...: the same for the build that compiles fastest.
 quick() {
-  with_clang configure "$1" -Dquick=true -Doptimization=0 -Db_sanitize=none -Db_staticpic=false \
+  configure_clang "$1" -Dquick=true -Doptimization=0 -Db_sanitize=none -Db_staticpic=false \
     -Dc_args= -Dcpp_args= "${@:2}"
 }
 

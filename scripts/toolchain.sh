@@ -32,10 +32,9 @@ require_tools() {
 # folder_of_gcc FILE: the folder in which g++ finds one of its libraries.
 folder_of_gcc() { dirname "$(realpath "$(g++ "-print-file-name=$1")")"; }
 
-# with_clang COMMAND FOLDER OPTION...: passes clang to `configure`. It uses the standard library of g++, instead of
-# Debian's older one.
-with_clang() {
-  "$1" "$2" "clang-$clang_version" "clang++-$clang_version --gcc-install-dir=$(folder_of_gcc libgcc.a)" "${@:3}"
+# configure_clang FOLDER OPTION...: `configure` for clang, with the standard library of g++ instead of Debian's older one.
+configure_clang() {
+  configure "$1" "clang-$clang_version" "clang++-$clang_version --gcc-install-dir=$(folder_of_gcc libgcc.a)" "${@:2}"
 }
 
 # conda_prefix FOLDER PACKAGE...: installs the packages from conda-forge, unless the folder has them.
