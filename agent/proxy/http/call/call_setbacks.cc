@@ -6,12 +6,20 @@
 #include "agent/proxy/worker_context.h"
 #include "base/mutant.h"
 #include "base/text/time_text.h"
+#include "net/http/websocket.h"
 
 namespace mesh::proxy {
 
 using model::ReasonCode;
 
 void HttpCall::server_reset(net::HttpReset reset) {
+  // Node.js ends a WebSocket this way. After an error, the client would discard the Close frame unread.
+  // Other protocols have no such frame, whose absence would reveal a truncation.
+  if (phase_ == Phase::Responding && reset.code == net::Http2Error::NoError && has_switched() &&
+      net::is_websocket(request_.head)) {
+    answer_complete({});
+    return finish({});
+  }
   if (phase_ == Phase::Uploading) {
     const bool lost = !reset.orderly && status() < 300;  // the client believes that its upload is succeeding
     // Such a client may send its next request instead of the body.

@@ -86,6 +86,21 @@ TEST_CASE("an agent that stops asks the clients of its WebSockets to close them,
   }
 }
 
+TEST_CASE("an application's reset of a WebSocket is an error only if its code says so") {
+  for (const int version : {1, 2}) {
+    for (const net::Http2Error code : {net::Http2Error::NoError, net::Http2Error::Cancel}) {
+      CAPTURE(version);
+      Socket site(version, model::Protocol::Http2);
+      net::HttpStream& application = *site.server.requests.at(0)->stream;
+      application.send("lf" + kClose);
+      REQUIRE(site.two.until([&] { return site.one.body.ends_with(kClose); }));
+      REQUIRE(application.reset(code));
+      REQUIRE(site.two.until([&] { return site.one.over(); }));
+      EXPECT_EQ(site.one.ended, code == net::Http2Error::NoError);
+    }
+  }
+}
+
 TEST_CASE("a silent WebSocket ends by the idle limit of its service, whichever version of HTTP carries it") {
   for (const int way : {0, 1, 2, 3}) {
     CAPTURE(way);
