@@ -14,8 +14,9 @@ import threading
 
 import grpc
 
+# Depending on its version, gRPC waits for a ping's reply for one or the other timeout.
 PING_OPTIONS = [("grpc.keepalive_time_ms", 2000), ("grpc.keepalive_timeout_ms", 3000),
-                ("grpc.http2.max_pings_without_data", 0)]
+                ("grpc.http2.ping_timeout_ms", 3000), ("grpc.http2.max_pings_without_data", 0)]
 UPLOADS = 8
 
 
