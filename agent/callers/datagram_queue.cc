@@ -70,6 +70,7 @@ void DatagramQueue::refresh() {
     sockets_ = std::move(sockets);
   }
   if (sockets_ == nullptr) return;
+  receiver_->on_ready();
   auto watch = net::Readable::watch(*loop_, sockets_->sink.get(), [this] { read(); });
   if (watch.ok())
     watch_ = std::move(*watch);

@@ -62,13 +62,14 @@ class UdpDelivery::Flow final : public UdpFlowTable::Flow, net::FlowSocket::Obse
         owner_(owner),
         id_(id) {}
   ~Flow() override {
-    owner_.context_.ports.park(lease, {used_at(), is_evicted_}, owner_.loop_.now());
+    owner_.context_.ports.park(lease, {is_used ? used_at() : MonoTime{}, is_evicted_}, owner_.loop_.now());
     owner_.context_.sweep_soon();
   }
 
   const UdpPorts::Lease lease;
   net::FlowSocket socket;
   bool shows_client = true;  // false from its resumption to its next datagram
+  bool is_used = true;       // false from its resumption until there is a datagram or a reply
 
  private:
   void expire() override {
@@ -82,6 +83,7 @@ class UdpDelivery::Flow final : public UdpFlowTable::Flow, net::FlowSocket::Obse
   }
   void on_datagrams(std::span<const ByteView> datagrams) override {
     touch(true);
+    is_used = true;
     owner_.send_replies(id_, datagrams);
   }
   void on_lost(net::FlowSocket::Loss loss, std::uint32_t count) override {
@@ -245,6 +247,7 @@ UdpDelivery::Flow* UdpDelivery::flow_for(std::uint32_t id, std::uint32_t datagra
   const auto found = flows_.find(id);
   if (Flow* flow = found != flows_.end() ? found->second.get() : resume_flow(id)) {
     flow->touch(false);
+    flow->is_used = true;
     flow->lease.take_replies();
     flow->socket.resume();
     // Not earlier, because the programs of 0.4.0's helper forget the application's socket until it receives.
@@ -297,6 +300,8 @@ UdpDelivery::Flow* UdpDelivery::resume_flow(std::uint32_t id) {
   const Result<Flow*> flow = add_flow(id, std::move(*lease));
   if (!flow.ok()) return nullptr;
   (*flow)->shows_client = false;
+  (*flow)->is_used = !net::readable_sockets(std::array{(*flow)->lease.socket()}).empty();
+  if (!(*flow)->is_used) (*flow)->touch(true);  // so that it is replaced before a flow that awaits a reply
   return *flow;
 }
 

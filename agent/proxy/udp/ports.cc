@@ -21,7 +21,7 @@ struct UdpPorts::Port {
   std::size_t leases = 0;
   MonoTime used_at{};
   MonoTime parked_at = kNever;
-  std::list<PortPtr>::iterator position{};  // while it is parked
+  PortsByUse::iterator position{};  // while it is parked
   bool is_handed_over = false;
 
   bool reopen() {
@@ -117,7 +117,7 @@ std::vector<UdpPorts::Discarded> UdpPorts::discard_if(
   std::vector<PortPtr> selected = table_.read([](const Table& table) {
     std::vector<PortPtr> bound;
     for (const auto& [source, ports] : table.parked)
-      for (const PortPtr& port : ports)
+      for (const auto& [used_at, port] : ports)
         if (port->socket) bound.push_back(port);
     return bound;
   });
@@ -148,9 +148,10 @@ std::vector<UdpPorts::Discarded> UdpPorts::discard(const std::vector<PortPtr>& p
       if (counts[n] != 0) discarded.push_back({port.record.source, port.record.service, counts[n]});
       if (port.parked_at == kNever) continue;
       if (counts[n] != 0) {
+        const MonoTime parked_at = port.parked_at;
+        table.unpark(port);
         port.used_at = now;
-        std::list<PortPtr>& list = table.parked.at(port.record.source);
-        list.splice(list.end(), list, port.position);
+        table.park(ports[n], parked_at);
       }
       if (now - port.used_at >= kUdpIdleTimeout) table.remove(ports[n]);
     }
@@ -166,7 +167,7 @@ std::vector<UdpPorts::PortPtr> UdpPorts::take_due(MonoTime now) {
     table.next_sweep = now + kUdpSweepGapMin;
     std::vector<PortPtr> unavailable;
     for (const auto& [source, ports] : table.parked) {
-      for (const PortPtr& port : ports) {
+      for (const auto& [used_at, port] : ports) {
         if (!port->reopen())
           unavailable.push_back(port);
         else if (now - port->parked_at >= options_.reply_wait)
@@ -250,17 +251,16 @@ bool UdpPorts::Table::add_parked(UdpPortRecord record, MonoTime now) {
 }
 
 void UdpPorts::Table::park(const PortPtr& port, MonoTime now) {
-  std::list<PortPtr>& list = parked[port->record.source];
-  port->position = list.insert(list.end(), port);
+  port->position = parked[port->record.source].emplace(port->used_at, port);
   port->parked_at = now;
   ++parked_count;
 }
 
 void UdpPorts::Table::unpark(Port& port) {
   if (std::exchange(port.parked_at, kNever) == kNever) return;
-  const auto list = parked.find(port.record.source);
-  list->second.erase(port.position);
-  if (list->second.empty()) parked.erase(list);
+  const auto source = parked.find(port.record.source);
+  source->second.erase(port.position);
+  if (source->second.empty()) parked.erase(source);
   --parked_count;
 }
 
@@ -277,7 +277,7 @@ void UdpPorts::Table::remove(const PortPtr& port) {
 void UdpPorts::Table::close_stalest() {
   if (parked.empty()) return;
   const auto size_of = [](const auto& entry) { return entry.second.size(); };
-  const PortPtr stalest = std::ranges::max_element(parked, {}, size_of)->second.front();
+  const PortPtr stalest = std::ranges::max_element(parked, {}, size_of)->second.begin()->second;
   remove(stalest);
 }
 

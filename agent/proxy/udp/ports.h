@@ -7,7 +7,6 @@
 
 #include <atomic>
 #include <functional>
-#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -69,7 +68,7 @@ class UdpPorts {
   [[nodiscard]] Result<Lease> open(UdpPortRecord record, const std::optional<net::ShownAddresses>& shown);
   [[nodiscard]] std::optional<Lease> resume(const UdpFlowKey& key);
   struct Parking {
-    MonoTime used_at;
+    MonoTime used_at;         // zero if this lease carried no datagram
     bool is_evicted = false;  // a newer flow has replaced this one, so the port counts against spare_max
   };
   void park(const Lease& lease, Parking parking, MonoTime now);
@@ -95,6 +94,7 @@ class UdpPorts {
 
  private:
   using PortPtr = std::shared_ptr<Port>;
+  using PortsByUse = std::multimap<MonoTime, PortPtr>;  // the longest silent first
   struct Table {
     explicit Table(const std::string& path) : file(path) {}
 
@@ -108,7 +108,7 @@ class UdpPorts {
     UdpPortFile file;
     std::unordered_map<std::uint16_t, PortPtr> by_number;
     std::map<UdpFlowKey, PortPtr> by_key;
-    std::map<std::string, std::list<PortPtr>> parked;  // by source, the longest silent first
+    std::map<std::string, PortsByUse> parked;  // by source
     std::size_t parked_count = 0;
     MonoTime next_sweep{};
   };

@@ -124,6 +124,10 @@ void UdpRouter::stop() {
   interrupted_.clear();
 }
 
+void UdpRouter::on_ready() {
+  if (!std::exchange(can_reply_, true)) resume_timer_.start_after({});
+}
+
 // ---- datagrams ----
 
 UdpRouter::Flow& UdpRouter::flow_of(const SenderFlow& key, const CallerFacts& caller) {
@@ -341,6 +345,7 @@ void UdpRouter::on_opened(const UdpTunnel& tunnel) {
 
 // Each flow is identified again, because flows that shared a tunnel may no longer be the same caller.
 void UdpRouter::resume_flows() {
+  if (!can_reply_) return;  // until then, the destination holds replies or gives them to the previous process
   const std::map<std::uint64_t, int> rounds = std::exchange(interrupted_, {});
   if (rounds.empty()) return;
   for (const auto& [key, flow] : flows_) {

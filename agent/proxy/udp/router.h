@@ -73,6 +73,7 @@ class UdpRouter final : DatagramReceiver {
   };
   using Choice = std::variant<UdpTarget, EndReport>;
 
+  void on_ready() override;
   void on_datagram(const SenderFlow& key, const CallerFacts& caller, ByteView payload) override;
   void on_batch_end(std::uint64_t lost) override;
   [[nodiscard]] Flow& flow_of(const SenderFlow& key, const CallerFacts& caller);
@@ -91,6 +92,7 @@ class UdpRouter final : DatagramReceiver {
   WorkerContext& worker_;
   DatagramSource& source_;
   enum class State : std::uint8_t { New, Started, Stopped } state_ = State::New;
+  bool can_reply_ = false;
   std::atomic<std::size_t> flow_count_ = 0;
   UdpFlowTable limits_;
   std::unordered_map<std::uint32_t, Flow*> by_id_;

@@ -36,6 +36,8 @@ struct SenderFlow {
 class DatagramReceiver {
  public:
   virtual ~DatagramReceiver() = default;
+  // Until this call, reply() fails. It precedes the first datagram, and may repeat.
+  virtual void on_ready() = 0;
   // The arguments are valid during the call. The payload may be empty. It may call reply(), but not stop().
   virtual void on_datagram(const SenderFlow& flow, const CallerFacts& caller, ByteView payload) = 0;
   // Follows each batch of datagrams. `lost` were dropped since the last call, because the queue was full.

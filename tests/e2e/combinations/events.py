@@ -69,6 +69,16 @@ def restart(_lab, strike):
     expect(old.wait(30) == 0, "the replaced process failed")
 
 
+def restart_with_slow_helper(lab, strike):
+    """The new process serves before it has the helper's sockets and tables."""
+    helper = strike.node.steer.process
+    helper.send_signal(signal.SIGSTOP)
+    try:
+        restart(lab, strike)
+    finally:
+        helper.send_signal(signal.SIGCONT)
+
+
 def plain_restart(_lab, strike):
     strike.node.manager.replace()
     strike.node.wait()
@@ -199,6 +209,7 @@ EVENTS = (
     Event("denial", denial, ("front",), anything),
     Event("ca-rotation", ca_rotation, ("server",), nothing),
     Event("restart", restart, ("back", "front", "server"), idle_http_of_people),
+    Event("slow-helper", restart_with_slow_helper, ("back", "front"), idle_http_of_people),
     Event("plain-restart", plain_restart, ("back", "front"), long_requests),
     Event("crash", crash, ("back", "front", "server"), open_connections),
     Event("second-team", second_team, ("back",), nothing),

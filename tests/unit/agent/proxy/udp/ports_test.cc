@@ -154,6 +154,28 @@ TEST_CASE("udp ports: a caller that replaces its flows frees only its own ports"
   EXPECT(site.ports->resume({1, 1}));
 }
 
+TEST_CASE("udp ports: at the limit, the port that has been silent longest closes") {
+  Site site;
+  std::vector<UdpPorts::Lease> leases;
+  for (std::uint64_t name = 0; name < 4; ++name) leases.push_back(site.open(name + 1));
+  // A tunnel that ends parks its ports in any order.
+  for (std::size_t n = 0; n < leases.size(); ++n)
+    site.ports->park(leases[n], {site.now - seconds(static_cast<int>(n) + 1)}, site.now);
+  std::uint64_t stalest = 4;
+  SUBCASE("whenever it was parked") {}
+  SUBCASE("although it has resumed without a datagram") {
+    site.ports->park(site.ports->resume({1, 4}).value(), {}, site.now);
+  }
+  SUBCASE("a late datagram ends the silence") {
+    site.push(leases.back().record().local);
+    EXPECT_EQ(site.sweep_after(seconds(5)), 1U);
+    stalest = 3;
+  }
+  (void)site.parked(5, "web", true);
+  for (std::uint64_t name = 1; name <= 5; ++name)
+    EXPECT_EQ(site.ports->resume({1, name}).has_value(), name != stalest);
+}
+
 TEST_CASE("udp ports: a corrupt or shared file is ignored") {
   Site site;
   SUBCASE("corrupt") {

@@ -18,17 +18,25 @@ const net::Address kLogs{net::IpAddress::v4(0x7f800002), 514};
 const ProxyLimits kShortReplyWait{.udp_reply_wait = milliseconds(100)};
 
 struct Senders final : DatagramSource {
-  void start(net::Loop&, DatagramReceiver& to) override { receiver = &to; }
+  void start(net::Loop&, DatagramReceiver& to) override {
+    receiver = &to;
+    if (is_ready) become_ready();
+  }
+  void become_ready() {
+    is_ready = true;
+    receiver->on_ready();
+  }
   void stop() override { receiver = nullptr; }
   bool reply(const SenderFlow& flow, ByteView payload) override {
-    replies[flow.socket].emplace_back(payload);
-    return true;
+    if (is_ready) replies[flow.socket].emplace_back(payload);
+    return is_ready;
   }
   void send(std::uint64_t socket, ByteView payload, const net::Address& to = kLogs) {
     receiver->on_datagram({socket, uid, {net::IpAddress::loopback(), 40'000}, to}, {.uid = uid}, payload);
     receiver->on_batch_end(0);
   }
 
+  bool is_ready = true;
   std::uint32_t uid = 1000;
   DatagramReceiver* receiver = nullptr;
   std::map<std::uint64_t, std::vector<Bytes>> replies;
@@ -474,6 +482,60 @@ TEST_CASE("udp: a flow keeps its port and its instance when an agent is replaced
   REQUIRE(hosts.until([&] { return application->received.size() == 40; }));
   EXPECT(application->clients == subscribers);
   EXPECT_EQ(hosts.dropped(), 0);
+}
+
+TEST_CASE("udp: replies wait for a new source agent whose helper is slow") {
+  UdpHosts hosts(kShortReplyWait, {.udp_reply_wait = hours(1)});
+  hosts.senders.send(1, "query");
+  REQUIRE(hosts.until([&] { return !hosts.on_b.clients.empty(); }));
+  Successor next(hosts, hosts.a);
+  next.senders.is_ready = false;
+  next.take_over();
+  REQUIRE(hosts.until([&] { return next.is_alone; }));
+  hosts.on_b.socket->send(*hosts.on_b.clients.begin(), "reply");
+  const MonoTime later = hosts.loop.now() + milliseconds(100);
+  REQUIRE(hosts.until([&] { return hosts.loop.now() >= later; }));
+  next.senders.become_ready();
+  REQUIRE(hosts.until([&] { return next.senders.replies[1] == std::vector<Bytes>{"reply"}; }));
+}
+
+TEST_CASE("udp: idle flows that resume at the limit do not replace one that awaits a reply") {
+  UdpHosts hosts(kShortReplyWait, {.connections_max = 400});
+  for (std::uint64_t socket = 0; socket < 100; ++socket) hosts.senders.send(socket, "idle");
+  REQUIRE(hosts.until([&] { return hosts.on_b.clients.size() == 100; }));
+  Successor next(hosts, hosts.a);
+  next.senders.is_ready = false;
+  next.take_over();
+  REQUIRE(hosts.until([&] { return next.is_alone && hosts.b.metric("meshd_proxy_udp_flows") == 0; }));
+  hosts.on_b.clients.clear();
+  next.senders.become_ready();
+  next.senders.send(100, "query");  // the others resume in the next turn
+  REQUIRE(hosts.until([&] { return hosts.b.metric("meshd_proxy_udp_flows") == 100; }));
+  REQUIRE(hosts.until([&] { return !hosts.on_b.clients.empty(); }));
+  hosts.on_b.socket->send(*hosts.on_b.clients.begin(), "reply");
+  REQUIRE(hosts.until([&] { return next.senders.replies[100] == std::vector<Bytes>{"reply"}; }));
+}
+
+TEST_CASE("udp: at the limit, the ports that were used last stay reserved, also after a restart") {
+  UdpHosts hosts(kShortReplyWait, {.connections_max = 400});  // 100 flows and 25 more ports
+  const auto open_flows = [&](Senders& senders, std::uint64_t first, std::uint64_t count) {
+    hosts.on_b.clients.clear();
+    for (std::uint64_t socket = first; socket < first + count; ++socket) senders.send(socket, "subscribe");
+    REQUIRE(hosts.until([&] { return hosts.on_b.clients.size() == count; }));
+  };
+  open_flows(hosts.senders, 0, 90);
+  const MonoTime later = hosts.loop.now() + milliseconds(2);
+  REQUIRE(hosts.until([&] { return hosts.loop.now() >= later; }));
+  open_flows(hosts.senders, 90, 10);
+  const std::set<net::Address> recent = hosts.on_b.clients;
+  Successor next(hosts, hosts.a);
+  next.senders.is_ready = false;
+  next.take_over();
+  REQUIRE(hosts.until([&] { return next.is_alone && hosts.b.metric("meshd_proxy_udp_flows") == 0; }));
+  next.senders.become_ready();
+  REQUIRE(hosts.until([&] { return hosts.b.metric("meshd_proxy_udp_flows") == 100; }));
+  open_flows(next.senders, 100, 100);
+  for (const net::Address& port : recent) EXPECT(!net::bind_socket(port, {.type = SOCK_DGRAM}).ok());
 }
 
 TEST_CASE("udp: a slow reply arrives although an agent stops") {
