@@ -179,6 +179,8 @@ class Judge:
     def can_be_counted(call, strike):
         """An agent's counters end with it. A lost reply is known only to the destination's agent."""
         node = strike.node
+        if call.kind.is_pinned and call.kind.has_requests and call.habit != "short" and not call.arrivals:
+            return False  # the agent may have closed the idle connection before the request was sent
         counts_it = node.role == call.caller.host or (call.kind.is_udp and call.arrivals)
         return not (counts_it and node.baseline is None and call.held_since(node) <= strike.ended)
 
@@ -199,7 +201,10 @@ class Judge:
                 own[REFUSED] -= refused
                 counted += refused
             if counted < lost:
-                yield f"uncounted: {caller.name} -> {kind.name} lost {lost}, and the metrics show {counted:g}"
+                failures = collections.Counter(f"{call.habit}: {call.failure}" for call in losses
+                                               if (call.caller, call.kind) == (caller, kind))
+                yield (f"uncounted: {caller.name} -> {kind.name} lost {lost}, and the metrics show "
+                       f"{counted:g}: {dict(failures)}")
 
     def check_losses(self, strike, may_lose):
         """Returns the number of calls and of losses."""
