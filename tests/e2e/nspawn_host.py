@@ -20,7 +20,7 @@ REBOOT = 133  # systemd-nspawn's exit status with --keep-unit
 def own_cgroups(name):
     """A control group of that name in each hierarchy that a systemd uses: two of them in one would see each other's units."""
     with open("/proc/mounts") as mounts:
-        rows = [line.split() for line in mounts]
+        rows = [line.split() for line in mounts if " /sys/fs/cgroup" in line]  # not another test's temporary mount
     groups = [os.path.join(where, name) for _, where, kind, options, *_ in rows
               if kind == "cgroup2" or kind == "cgroup" and "name=systemd" in options]
     for group in groups:
