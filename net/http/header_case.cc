@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bitset>
 
+#include "base/os/uninitialized.h"
 #include "base/text/scan.h"
 #include "base/text/short_text.h"
 
@@ -93,11 +94,12 @@ void respell_names(HttpHeaders& headers, std::string_view names) {
 
 // A request always has the field, to announce support.
 void record_header_case(HttpRequest& request) {
-  request.headers.add(kRequestCaseHeader, CapitalizedNames(request.headers).text());
+  MESH_UNINITIALIZED const CapitalizedNames names(request.headers);
+  request.headers.add(kRequestCaseHeader, names.text());
 }
 
 void record_response_form(HttpResponse& response) {
-  const CapitalizedNames names(response.headers);
+  MESH_UNINITIALIZED const CapitalizedNames names(response.headers);
   if (response.closes || response.reason) {
     std::string value(names.text());
     if (response.closes) value.append(kCloseMember);
@@ -108,7 +110,8 @@ void record_response_form(HttpResponse& response) {
 }
 
 void record_trailer_case(HttpHeaders& trailers) {
-  add_unless_empty(trailers, CapitalizedNames(trailers).text());
+  MESH_UNINITIALIZED const CapitalizedNames names(trailers);
+  add_unless_empty(trailers, names.text());
 }
 
 void restore_trailer_case(HttpHeaders& trailers) {
