@@ -94,8 +94,10 @@ class CallerPlanner {
     if (model::is_person_source(source))
       return with_need(caller, CallerNeed::Nothing, "the rules and grants for people stay as they are");
     if (admits(enforced, source, in_.service)) return caller;
-    if (seen.last_allowed == WallTime() || !admits(now_, source, in_.service))
+    if (!admits(now_, source, in_.service))
       return with_need(caller, CallerNeed::Nothing, "has no access, and gets none");
+    if (seen.last_allowed == WallTime())
+      return with_need(caller, CallerNeed::Nothing, "all its recorded calls were denied, so it gets no rule");
     if (!is_whole_host(source)) return with_need(caller, CallerNeed::Rule);
     if (seen.last_allowed < in_.ignored_before)
       return with_need(caller, CallerNeed::Nothing, "ignored; will be denied");

@@ -267,11 +267,24 @@ class ProtectPlanner {
                     name_list(sources), request_.service));
   }
 
+  // The callers' advice describes the protection, whereas an audit rule also admits those that it will deny.
+  void note_new_access(const model::IntentionRules& observed) {
+    const model::IntentionRules current = rules_.compiled(rules_.stored());
+    for (model::PlannedCaller& caller : plan_.callers)
+      if (!caller.direct && !admits(current, caller.source, request_.service) &&
+          admits(observed, caller.source, request_.service))
+        caller.advice = "denied now, but admitted during the observation";
+  }
+
   void observe() {
-    if (stored_.stage != ProtectionStage::Protected)
-      return propose(observed_rules(), ProtectionStage::Observed, {});
-    wanted_ = stored_;
-    plan_.notes.emplace_back("it is already protected");
+    if (stored_.stage == ProtectionStage::Protected) {
+      wanted_ = stored_;
+      plan_.notes.emplace_back("it is already protected");
+      return;
+    }
+    const ServiceRules::Rules rules = observed_rules();
+    note_new_access(rules_.compiled(rules));
+    propose(rules, ProtectionStage::Observed, {});
   }
 
   void enforce(const ServiceRules::Rules& rules) {

@@ -203,6 +203,28 @@ TEST_CASE("observing again explains why it deletes the rules that an undo left")
   EXPECT(site.allows("web"));
 }
 
+TEST_CASE("each plan says what access a denied caller has and gets") {
+  Site site;
+  site.mesh_call("web");
+  site.record.flows.back().refused = 1;
+  const auto advice = [&site](ProtectStep step) { return site.plan({.step = step}).callers.at(0).advice; };
+  SUBCASE("denied by default") {
+    EXPECT_EQ(advice(ProtectStep::Observe), "denied now, but admitted during the observation");
+    site.step();
+    EXPECT(site.allows("web"));
+    EXPECT_EQ(advice(ProtectStep::Next), "all its recorded calls were denied, so it gets no rule");
+  }
+  SUBCASE("denied by an intention") {
+    site.rule("web", "db", IntentionAction::Deny);
+    EXPECT_EQ(advice(ProtectStep::Observe), "has no access, and gets none");
+    site.step();
+    EXPECT_FALSE(site.allows("web"));
+    EXPECT_EQ(advice(ProtectStep::Next), "has no access, and gets none");
+  }
+  site.step();
+  EXPECT_FALSE(site.allows("web"));
+}
+
 TEST_CASE("a service counts as protected only once its hosts report closed ports") {
   Site site;
   site.step();
