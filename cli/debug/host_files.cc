@@ -90,7 +90,8 @@ Result<std::string> read_recent_log(const std::string& file) {
              tool_output("journalctl", {"--no-pager", "--quiet", "--output=short-iso", "--lines=3000",
                                         "--unit=meshd", "--unit=meshd-server", "--unit=meshd-steer"}));
     if (journal.empty())
-      return error(Code::NotFound, "the journal has no readable entries; run as root or use --log-file");
+      return error(Code::NotFound, "the journal has no readable entries; {}use --log-file",
+                   geteuid() == 0 ? "" : "run as root or ");
     return journal.substr(0, journal.rfind('\n') + 1);
   }
   const UniqueFd fd(open(file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
