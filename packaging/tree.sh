@@ -13,7 +13,13 @@ create_tree() {
     tail -n 20 "$tree.log" >&2
     die "debootstrap failed; see $tree.log"
   }
-  rm "$tree.log" && chmod 755 "$tree" || exit 1
+  rm "$tree.log" && chmod 755 "$tree" && write_apt_sources "$tree" "$2" || exit 1
+}
+
+# write_apt_sources FOLDER SUITE: debootstrap leaves out the security updates. In Debian 12, clang is among them.
+write_apt_sources() {
+  local mirror=${MESHD_DEBIAN_MIRROR:-http://deb.debian.org/debian}
+  printf 'deb %s main\n' "$mirror $2" "${mirror%/}-security $2-security" >"$1/etc/apt/sources.list"
 }
 
 # The tree uses the host's network, so it needs the same resolver, CAs and apt proxy.
