@@ -25,7 +25,7 @@ require_tools() {
   for tool in "$@"; do
     has_tool "$tool" && continue
     found=$(installed_version "$tool")
-    die "needs $tool ${tool_versions[$tool]} or later, but PATH has ${found:-none}; scripts/toolchain installs GCC, Python and Node.js"
+    die "needs $tool ${tool_versions[$tool]} or later, but PATH has ${found:-none}; see Toolchain in CONTRIBUTING.md"
   done
 }
 
