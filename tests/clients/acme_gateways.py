@@ -74,11 +74,12 @@ class AcmeGateways(Family, mesh.Servers):
 
     def every_gateway_answers(self):
         for challenge in ("http-01", "tls-alpn-01"):
-            self.apply(challenge=challenge)
             for gateway in self.gateways:
+                self.ca.switch_account()
+                self.apply(challenge=challenge)
                 self.dns.point_at(gateway.host)
                 self.renew()
-        same(self.ca.orders(), 7)
+        same((self.ca.orders(), self.ca.validations()), (7, 7))
         same([line for server in self.servers for line in server.daemon.log_text().splitlines()
               if "cannot obtain" in line or "has not confirmed" in line], [])
         return "six renewals, six orders"
@@ -115,6 +116,8 @@ class AcmeGateways(Family, mesh.Servers):
         self.serial = await_certificate(self.gateways, self.ca)
         becomes("the cleanup", lambda: self.dns.log.read_text().count("cleanup"), 1)
         self.dns.hold.touch()
+        self.ca.switch_account()
+        self.apply(challenge="dns-01")
         held = [Https(gateway, self.ca) for gateway in self.gateways]
         requests = 0
 

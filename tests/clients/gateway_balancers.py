@@ -116,7 +116,8 @@ class GatewayBalancers(Family):
                 {"matches": [{"path": {"match": "prefix", "value": prefix}}],
                  "filters": filters, "services": ["web"]}]}
 
-        shutil.copytree(os.path.join(ROOT, "examples", "public-api"), self.path("example"))
+        shutil.copytree(os.path.join(ROOT, "examples", "public-api"), self.path("example"),
+                        dirs_exist_ok=True)
         entries = Path(self.path("example", "entries.yaml"))
         text = entries.read_text()
         has(text, PUBLIC_CA, "KEY_HASH", PLAIN_LISTENER)
@@ -161,6 +162,8 @@ class GatewayBalancers(Family):
 
     def await_certificate(self):
         if self.serial:
+            self.ca.switch_account()  # so that the CA validates through this load balancer
+            self.apply()
             self.server.ctl("https", "renew", HOST)
 
         def served():

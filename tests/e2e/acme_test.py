@@ -55,7 +55,8 @@ class Acme:
     def steps(self):
         return [self.start, self.wrong_account_key, self.http_challenge, self.redirect, self.reports,
                 self.secrecy, self.permissions, self.tls_challenge, self.snapshot_restored,
-                self.wildcard_during_restart, self.failed_renewal, self.gateway_restored, self.stalled_order]
+                self.wildcard_during_restart, self.reused_authorization, self.failed_renewal,
+                self.gateway_restored, self.stalled_order]
 
     def apply(self, *names, **settings):
         self.edge.ctl("apply", "-f", write_entries(self.edge, self.ca.issuer(**settings), names or [HOST]))
@@ -130,10 +131,12 @@ class Acme:
     def tls_challenge(self):
         held = Https(self.edge, self.ca)
         self.edge.ctl("snapshot", "save", self.edge.host.path("snapshot"))
+        self.ca.switch_account()
         self.apply(challenge="tls-alpn-01")
         self.edge.ctl("https", "renew", HOST)
         self.serial = await_certificate(self.hosts, self.ca, self.serial)
         expect(held.works() and self.ca.orders() == 2, f"{self.ca.orders()} orders")
+        expect(self.ca.validations() == 2, f"{self.ca.validations()} validations")
         held.close()
 
     def snapshot_restored(self):
@@ -154,8 +157,14 @@ class Acme:
         expected = [f"{verb} _acme-challenge.apps.shop.test." for verb in ("present", "present", "cleanup")]
         wait_until("the cleanup", lambda: self.dns.log.read_text().splitlines() == expected, 30)
 
+    def reused_authorization(self):
+        self.dns.api.call("POST", "/set-servfail", {"host": HOST})  # a validation would fail
+        self.edge.ctl("https", "renew", HOST)
+        self.serial = await_certificate(self.hosts, self.ca, self.serial)
+
     def failed_renewal(self):
-        self.dns.api.call("POST", "/set-servfail", {"host": HOST})
+        self.ca.switch_account()
+        self.apply(HOST, WILDCARD)
         self.edge.ctl("https", "renew", HOST)
         error = self.await_state("failing")["Error"]
         expect(served_serial(self.edge, self.ca) == self.serial, "the old certificate is gone")

@@ -63,10 +63,15 @@ class Dns:
 
 
 class Pebble:
-    """It requires an external account, rejects a fifth of all nonces and validates every order."""
+    """It requires an external account and rejects a fifth of all nonces.
+
+    It validates a name once for each account, and then reuses the authorization, as a public CA does.
+    PEBBLE_AUTHZREUSE=0 would still reuse one in a hundred, so call `switch_account` to get a validation.
+    """
 
     def __init__(self, host, dns, port=14000, lifetime=90 * 86400, program="pebble"):
         self.address, self.port = host.address, port
+        self.key_ids = [EXTERNAL_ACCOUNT["key_id"], *(f"spare-{number}" for number in range(10))]
         self.certificate, key, config = (host.path(f"ca-{port}.{end}") for end in ("crt", "key", "json"))
         run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
              "-subj", "/CN=pebble", "-addext", f"subjectAltName=IP:{host.address}", "-keyout", key,
@@ -76,8 +81,8 @@ class Pebble:
             "managementListenAddress": f"{host.address}:{port + 1}",
             "certificate": self.certificate, "privateKey": key, "httpPort": 80, "tlsPort": 443,
             "certificateValidityPeriod": lifetime, "externalAccountBindingRequired": True,
-            "externalAccountMACKeys": {EXTERNAL_ACCOUNT["key_id"]: EXTERNAL_ACCOUNT["hmac_key"]}}}))
-        settings = {"PEBBLE_VA_NOSLEEP": "1", "PEBBLE_AUTHZREUSE": "0", "PEBBLE_WFE_NONCEREJECT": "20"}
+            "externalAccountMACKeys": dict.fromkeys(self.key_ids, EXTERNAL_ACCOUNT["hmac_key"])}}))
+        settings = {"PEBBLE_VA_NOSLEEP": "1", "PEBBLE_AUTHZREUSE": "100", "PEBBLE_WFE_NONCEREJECT": "20"}
         self.daemon = host.start([*TO_LOG, program, "-strict", "-config", config, "-dnsserver", dns.address],
                                  f"pebble-{port}", env={"PATH": os.environ["PATH"], **settings})
         self.root = wait_until("Pebble", lambda: quietly(self.get, "/roots/0", port + 1), 60, 0.05)
@@ -94,10 +99,17 @@ class Pebble:
     def issuer(self, **more):
         return {"directory": f"https://{self.address}:{self.port}/dir", "email": "ops@shop.test",
                 "ca_certificates": Path(self.certificate).read_text(),
-                "external_account": EXTERNAL_ACCOUNT, **more}
+                "external_account": {**EXTERNAL_ACCOUNT, "key_id": self.key_ids[0]}, **more}
+
+    def switch_account(self):
+        """From now on, `issuer` names an account that has no authorizations."""
+        del self.key_ids[0]
 
     def orders(self):
         return self.daemon.log_text().count("Added order")
+
+    def validations(self):
+        return self.daemon.log_text().count("set VALID by completed challenge")
 
 
 class Https(http.client.HTTPConnection):
