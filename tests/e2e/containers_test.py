@@ -149,6 +149,8 @@ class Base:
         site = self.server.host.address
         self.server.host.start([*DNSMASQ, f"--listen-address={site}", "--local=/#/",
                                 f"--host-record={OUTSIDE_NAME},{OUTSIDE_ADDRESS}"], "site-dns")
+        # If its first query is lost, dnsmasq with strict-order keeps sending that name to its last server.
+        eventually("the site's server resolves", lambda: resolves(self.local, site))
         cgroup = make_cgroup(f"{self.agent.host.namespace}-stub")
         self.cleanup.callback(eventually, "the stub's cgroup is removed",
                               lambda: run(["rmdir", cgroup], check=False)[0] == 0)

@@ -50,6 +50,7 @@ class LocalResolver:
     def before(self):
         self.site.start([*DNSMASQ, "--no-resolv", f"--listen-address={self.site.address}", "--local=/#/",
                          *records(SITE)], "site-dns")
+        wait_until("the site's server", lambda: self.host.dig("shop.example", server=self.site.address))
         self.resolv_conf.write_text(f"nameserver 127.0.0.1\nnameserver {self.site.address}\n")
         self.start_resolver()
         self.host.host.run(["ip", "address", "add", f"{IPV6}/64", "dev", "eth0", "nodad"])
