@@ -77,8 +77,11 @@ class Nomad(Family):
     def registers_itself(self):
         agent = self.start_agent()
         becomes("its healthy services", lambda: (len(self.healthy("nomad")), len(self.healthy("nomad-client"))), (3, 1))
-        node = Http("127.0.0.1:4646").json("/v1/nodes")[0]["ID"]
-        same(Http("127.0.0.1:4646").json(f"/v1/node/{node}")["Attributes"].get("unique.consul.name"), NODE)
+        nomad = Http("127.0.0.1:4646")
+        # Its client can become a healthy service before it has registered with its own server.
+        becomes("its clients", lambda: [node["Status"] for node in nomad.json("/v1/nodes")], ["ready"])
+        node = nomad.json("/v1/nodes")[0]["ID"]
+        same(nomad.json(f"/v1/node/{node}")["Attributes"].get("unique.consul.name"), NODE)
         same([line for line in agent.log_text().splitlines() if "upgrade Consul" in line], [])
         return "server and client are healthy services, and it knows the agent"
 
