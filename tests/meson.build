@@ -59,8 +59,9 @@ e2e_tests = {
   'api_usage': {},
   'api_usage_cluster': {'script': 'api_usage', 'args': [build_root, 'cluster'], 'full': true, 'timeout': 900},
   'entry_ownership': {},
+  'attack': {'full': true},
   # Its floods use all processors, while the calls beside them have the product's own timeouts.
-  'attack': {'alone': true, 'full': true},
+  'attack_flood': {'script': 'attack', 'args': [build_root, 'flood'], 'alone': true, 'full': true},
   'autoscaling': {'needs': needs_bpf, 'full': true},
   'backup': {'full': true},
   'ca': {'full': true},

@@ -2,7 +2,7 @@
 """A mesh under attack, by local programs and by a host that is none of it; and with its control loop stuck. Each time: what the
 attacker gets, what is said of it, and that web, which may call db on the other host, goes on doing so.
 
-    attack_test.py BUILD-FOLDER
+    attack_test.py BUILD-FOLDER [flood]
 """
 
 import atexit
@@ -284,9 +284,10 @@ class Attack:
         return f"for {STUCK_SECONDS} s: {good} of {good} calls were answered, and a stranger's was refused"
 
     def steps(self):
-        # The flood comes late: the log keeps quiet about what it says too often.
-        return [self.mesh, self.another_user, self.another_control_group, self.inherited_socket, self.plain_bytes, self.silent_peers,
-                self.a_flood_of_connections, self.control_loop_stuck]
+        if sys.argv[2:] == ["flood"]:
+            return [self.mesh, self.silent_peers, self.a_flood_of_connections]
+        return [self.mesh, self.another_user, self.another_control_group, self.inherited_socket,
+                self.plain_bytes, self.control_loop_stuck]
 
 
 run_steps("attack", 3, Attack)
