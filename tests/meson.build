@@ -96,6 +96,7 @@ e2e_tests = {
   'terminal': {'args': [meshd, meshctl], 'needs': []},
   'run_as': {'needs': needs_bpf},
   'run_as_nftables': {'script': 'run_as', 'args': [build_root, 'nftables'], 'needs': needs_bpf, 'full': true},
+  'segment_size': {},
   'self_registration': {},
   'tls': {'needs': needs_tools},
   'dev': {'args': [meshd, meshctl], 'needs': needs_tools},

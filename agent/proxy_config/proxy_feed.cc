@@ -51,16 +51,19 @@ const TlsFileContent* content_of(const std::optional<TlsFileNames>& names, const
   return known == input.files->end() ? nullptr : &known->second;
 }
 
-// Empty if the application runs on this host, or is known only by its IP address.
-std::optional<proxy::ExternalHost> external_host(const model::ServiceInstance& row, const ProxyFeedInput& input) {
+bool is_remote(const model::ServiceInstance& row, const ProxyFeedInput& input) {
   const model::Node& node = input.local.node();
   const auto ip = dial_ip(row.address);
-  if (ip ? ip->is_loopback() : model::same_name(row.address, node.name)) return std::nullopt;
+  if (ip ? ip->is_loopback() : model::same_name(row.address, node.name)) return false;
   const auto own_ip = net::IpAddress::parse(node.address);
-  if (own_ip.ok() && !own_ip->is_loopback() && std::ranges::count(addresses_of(row.address, input.names.get()), *own_ip) != 0) return std::nullopt;
-  if (std::ranges::any_of(addresses_of(row.address, input.names.get()), net::is_own_address)) return std::nullopt;
+  if (own_ip.ok() && !own_ip->is_loopback() && std::ranges::count(addresses_of(row.address, input.names.get()), *own_ip) != 0) return false;
+  return std::ranges::none_of(addresses_of(row.address, input.names.get()), net::is_own_address);
+}
+
+// For a remote application. Empty if it is known only by its IP address.
+std::optional<proxy::ExternalHost> external_host(const model::ServiceInstance& row, const ProxyFeedInput& input) {
   const bool has_tls_name = !row.tls->name.empty() && !net::IpAddress::parse(row.tls->name).ok();
-  if (ip && !has_tls_name) return std::nullopt;
+  if (dial_ip(row.address) && !has_tls_name) return std::nullopt;
   return proxy::ExternalHost{has_tls_name ? row.tls->name : row.address, input.domains};
 }
 
@@ -123,7 +126,9 @@ LocalInstance instance_of(const LocalService& service, const ProxyFeedInput& inp
   instance.requires_http = defaults != nullptr && restricts_requests(*defaults);
   instance.has_filters = instance.requires_http || (defaults != nullptr && defaults->openapi);
   instance.limits = model::inbound_limits(input.catalog, row.name, service.sidecar ? service.sidecar->proxy->config : model::SidecarConfig{});
-  if (!service.link && !service.container && service.socket_path.empty()) instance.external = external_host(row, input);
+  instance.remote =
+      !service.container && !service.in_namespace && service.socket_path.empty() && is_remote(row, input);
+  if (instance.remote && !service.link) instance.external = external_host(row, input);
   instance.yields_to = claimed.owners_over(service);
   instance.is_told_caller = row.http->client_cert_header;
   if (preserves_client_ip(service, input.catalog).value_or(false)) instance.client_ip = client_ip_setting(service, row, input.local.node());

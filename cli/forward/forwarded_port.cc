@@ -6,6 +6,7 @@
 #include "cli/output.h"
 #include "model/identity/forward_protocol.h"
 #include "net/loop/loop.h"
+#include "net/socket/segment_size.h"
 #include "net/tls/tls_stream.h"
 
 namespace mesh::cli {
@@ -54,6 +55,7 @@ Result<net::Address> ForwardedPort::listen(std::uint16_t port) {
   MESH_TRY(listener, net::StreamListener::listen(
                          client_.loop(), net::Endpoint(net::IpAddress::loopback(), port), {},
                          [this](std::unique_ptr<net::Stream> stream) { accept(std::move(stream)); }));
+  net::use_ethernet_segments(listener->descriptor());
   MESH_TRY(own_user, OwnUser::open(listener->local().address()));
   own_user_ = std::move(own_user);
   listener_ = std::move(listener);

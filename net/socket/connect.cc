@@ -5,6 +5,7 @@
 
 #include "net/loop/loop.h"
 #include "net/socket/namespace_sockets.h"
+#include "net/socket/segment_size.h"
 #include "net/socket/sockets.h"
 #include "net/socket/stream_block.h"
 #include "net/socket/tcp_limits.h"
@@ -25,6 +26,7 @@ struct StreamConnect::Operation {
   int connect_as_client();
   int connect_later();
   int connect_to(const Endpoint& target);
+  int limit_segments(const Endpoint& target);
   void connected(int status);
   void timed_out();
   void finish(Result<std::unique_ptr<Stream>> result);
@@ -113,7 +115,21 @@ int StreamConnect::Operation::connect_later() {
   return 0;
 }
 
+int StreamConnect::Operation::limit_segments(const Endpoint& target) {
+  if (block->descriptor() < 0) {  // libuv would create it only while it connects
+    const int family = target.address().ip.is_v4() ? AF_INET : AF_INET6;
+    UniqueFd socket(::socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    if (!socket) return -errno;
+    if (const int code = uv_tcp_open(&block->uv.tcp, socket.get()); code != 0) return code;
+    (void)socket.release();
+  }
+  use_ethernet_segments(block->descriptor());
+  return 0;
+}
+
 int StreamConnect::Operation::connect_to(const Endpoint& target) {
+  if (options.ethernet_segments && !target.is_unix())
+    if (const int code = limit_segments(target); code != 0) return code;
   auto* request = new Request<Operation>{{}, self};
   request->uv.data = request;
   const uv_connect_cb done = [](uv_connect_t* uv, int status) {

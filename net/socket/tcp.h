@@ -213,6 +213,7 @@ struct ConnectOptions {
   MonoTime deadline = kNever;            // REQUIRES a real time: every wait has a deadline
   std::optional<IpAddress> source{};     // bind to this address first
   std::optional<ShownAddresses> shown{};  // instead: what the listener, which is on this host, sees
+  bool ethernet_segments = false;         // see segment_size.h
 };
 
 // One attempt. on_done is called once with the stream or with Timeout, Unavailable (refused, unreachable), Io.

@@ -248,6 +248,7 @@ class Attack:
         time.sleep(1)
         self.served(10)
         flood.stop(signal.SIGKILL)
+        self.served()
         return "another user connects as fast as it can: 10 of 10 calls of web are answered"
 
     # ---- a host that is none of the mesh ----

@@ -81,9 +81,7 @@ class ClientIsolation:
                 {"name": name, "port": 9001, "protocol": "http"}]}))
             host.host.start([sys.executable, "-c", APPLICATION], name)
         # Small socket buffers, in these namespaces only, make slow readers fill the proxy's buffers sooner.
-        # A send buffer must still hold several segments, or TCP waits for a delayed ACK after each one.
         for host in (self.gateway.host, self.agent.host, self.greedy):
-            host.run(["ip", "link", "set", "lo", "mtu", "9000"])
             host.run(["sh", "-c", "cd /proc/sys/net/ipv4 && echo 4096 16384 65536 | tee tcp_rmem tcp_wmem"])
         self.gateway.be_first("allow", through=["prlimit", "--nofile=8192"])
         self.agent.enter(self.gateway)
@@ -103,8 +101,9 @@ class ClientIsolation:
                  (self.ordinary, f"https://{address}:{FAR_TLS}"), (self.gateway.host, "http://near.mesh"),
                  (self.gateway.host, "http://far.mesh"), (self.agent.host, "http://near.mesh")]
         for host, url in paths:
-            # The application sends no 100 Continue, for which curl would wait a second.
-            self.call(host, url, "--http1.1", "-H", "Expect:", "--data-binary", f"@{self.upload}")
+            # The application sends no 100 Continue, so the first upload pauses for a second before its body.
+            pause = [] if (host, url) == paths[0] else ["-H", "Expect:"]
+            self.call(host, url, "--http1.1", *pause, "--data-binary", f"@{self.upload}")
             size = self.call(host, f"{url}/{LARGE}", "--http2-prior-knowledge", "--limit-rate", "20M")
             expect(size == LARGE, f"{url} returned {size} bytes")
 

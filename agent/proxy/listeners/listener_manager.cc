@@ -8,6 +8,7 @@
 #include "net/host/original_destination.h"
 #include "net/host/own_address.h"
 #include "net/ip_network.h"
+#include "net/socket/segment_size.h"
 
 namespace mesh::proxy {
 namespace {
@@ -18,14 +19,23 @@ std::string host_of(const net::Endpoint& from) {
   return from.is_unix() ? std::string() : net::host_network(from.address().ip);
 }
 
+// A listener for other hosts keeps its network's segment size, which may be larger.
+void set_segment_size(const net::StreamListener& listener, const ServiceBind& bind) {
+  const net::Endpoint& at = listener.local();
+  if (at.is_unix() || (bind.is_public() && !at.address().ip.is_loopback())) return;
+  net::use_ethernet_segments(listener.descriptor());
+}
+
 }  // namespace
 
 Result<std::unique_ptr<net::StreamListener>> ListenerManager::listen_outbound(const net::Endpoint& address) {
   // All local callers share this queue, so a longer one would let a flood delay the others more.
   constexpr int kOutboundBacklog = 1024;
-  return net::StreamListener::listen(worker_.loop(), address,
-                                     {.backlog = kOutboundBacklog, .reuse_port = true, .paused = true},
-                                     [this](Accepted stream) { accept(nullptr, std::move(stream)); });
+  const net::ListenOptions options{.backlog = kOutboundBacklog, .reuse_port = true, .paused = true};
+  auto listener = net::StreamListener::listen(
+      worker_.loop(), address, options, [this](Accepted stream) { accept(nullptr, std::move(stream)); });
+  if (listener.ok()) net::use_ethernet_segments((*listener)->descriptor());
+  return listener;
 }
 
 Status ListenerManager::listen(const net::Endpoint& outbound, const net::Endpoint& inbound) {
@@ -141,7 +151,10 @@ void ListenerManager::open_service(Listener& listener) {
   }();
   const bool failed_before = !listener.failure.empty();
   listener.failure = opened.ok() ? std::string() : opened.error().message;
-  if (opened.ok()) listener.socket = std::move(*opened);
+  if (opened.ok()) {
+    listener.socket = std::move(*opened);
+    set_segment_size(*listener.socket, bind);
+  }
   if (!options_.primary || opened.ok() != failed_before) return;
   if (failed_before)
     LOG_INFO("service listener opened", {"service", bind.owner}, {"address", bind.at.to_string()});
@@ -187,6 +200,7 @@ void ListenerManager::open_containers() {
         [this, bind = &listener.bind](Accepted stream) { accept(bind, std::move(stream)); });
     if (shared.ok()) {
       listener.socket = std::move(*shared);
+      set_segment_size(*listener.socket, listener.bind);
       continue;
     }
     LOG_WARN("cannot accept connections from a container; retrying", {"container", listener.bind.container},

@@ -223,6 +223,7 @@ struct LocalInstance {
   std::map<std::string, net::Address, std::less<>> udp{};  // as `dial`, by model::udp_port_name()
   RangeOwners yields_to{};  // their listeners are never its application
   bool single_use_connections = false;  // no two HTTP requests share a connection to it
+  bool remote = false;                  // the application runs on another machine
   bool unproven = false;    // one of its checks, or of the node's, has yet to pass; see balancing/unproven.h
 
   friend bool operator==(const LocalInstance&, const LocalInstance&) = default;

@@ -317,7 +317,8 @@ net::HttpClientPool& HttpPools::authorizer(std::uint16_t port, bool single_use) 
   if (found) return *found;
   const net::HttpPoolOptions options{.http1 = {.keep_alive = !single_use}, .connections_max = kAuthorizerConnectionsMax};
   found = std::make_unique<net::HttpClientPool>(worker_.loop(), options, [this, port](net::HttpClientPool::OnConnected done) -> std::shared_ptr<void> {
-    const net::ConnectOptions connect{.deadline = worker_.loop().now() + worker_.limits().attempt_time};
+    const net::ConnectOptions connect{.deadline = worker_.loop().now() + worker_.limits().attempt_time,
+                                      .ethernet_segments = true};
     return std::make_shared<net::StreamConnect>(worker_.loop(), net::Endpoint(net::IpAddress::loopback(), port), connect,
                                                 [done = std::move(done)](Result<std::unique_ptr<net::Stream>> result) mutable {
                                                   if (result.ok()) done(std::unique_ptr<net::ByteStream>(std::move(*result)));

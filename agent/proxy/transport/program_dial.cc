@@ -18,6 +18,7 @@ ProgramDial::ProgramDial(TransportContext& worker, const LocalInstance& instance
                          const ClientIp& client)
     : worker_(worker), on_done_(std::move(on_done)), setting_(instance.client_ip), client_(client), yields_to_(instance.yields_to), tls_(instance.tls) {
   if (tls_) tls_instance_ = instance.id;
+  remote_ = instance.remote;
   const bool usual = deadline == kNever || instance.limits.connect_timeout != Duration{};
   deadline_ = usual ? worker.loop().now() + usual_dial_time(worker.limits(), instance, where) : deadline;
   if (where.is_unix()) {
@@ -64,7 +65,7 @@ void ProgramDial::try_next() {
     refusals_.push_back(std::make_unique<net::Timer>(worker_.loop(), [this, why = allowed.error()] { connected(why); }));
     return refusals_.back()->start_after({});
   }
-  net::ConnectOptions options{.deadline = deadline_};
+  net::ConnectOptions options{.deadline = deadline_, .ethernet_segments = !remote_};
   if (client_.origin == ClientIp::Origin::Person) options.shown = shown_for_person(*worker_.snapshot(), to.address().ip);
   else if (setting_) options.shown = shown_addresses(*setting_, to.address().ip, client_);
   auto on_connected = [this, at = to.address()](Result<std::unique_ptr<net::Stream>> result) {

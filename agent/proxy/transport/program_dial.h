@@ -64,6 +64,7 @@ class ProgramDial {
   std::optional<Error> ipv4_failure_;
   std::optional<ClientIpSetting> setting_;
   ClientIp client_;
+  bool remote_ = false;
   RangeOwners yields_to_;
   std::vector<std::unique_ptr<net::Timer>> refusals_;  // attempts that check_owner() has stopped
   std::optional<OutsideServer> tls_;
