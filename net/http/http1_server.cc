@@ -454,6 +454,12 @@ void ServerCore::on_writable() {
 
 void ServerCore::on_failed(const Error& why) {
   const auto keep = LocalPtr(this);
+  // A client that has its response might reset the connection, or close it without close_notify. Deliver
+  // the bytes that have arrived, as after an orderly close. The framing shows whether the upload is complete.
+  if (state == State::Body && answer_ended && stream->queued_bytes() == 0 && (stalled || !backlog.empty())) {
+    keep_alive = false;
+    return on_end();
+  }
   break_stream(why);
   finish(state == State::Lingering || state == State::Waiting ? Status() : Status(why));
 }

@@ -94,6 +94,37 @@ TEST_CASE("trailers, informational answers and answers without a body pass by ei
   }
 }
 
+TEST_CASE("an HTTP/1.1 upload that has arrived survives a failure of the connection after the response") {
+  for (const std::size_t missing : {0UZ, 1UZ}) {
+    CAPTURE(missing);
+    Loop loop("test");
+    StreamPair pair(loop);
+    HttpServer server;
+    server.handle = nullptr;
+    server.on_head = [](HttpRecord& one) {
+      one.consuming = false;
+      one.stream->answer({}, true);
+    };
+    const auto session = serve_http1(std::move(pair.b), {.window_bytes = 100}, server);
+    pair.a->resume_reading();
+    pair.a->write("POST / HTTP/1.1\r\nHost: db\r\nContent-Length: 300\r\n\r\n" + Bytes(200, 'a'));
+    REQUIRE(wait_for(loop, [&] { return pair.at_a.received.ends_with("\r\n\r\n"); }));
+    pair.a->write(Bytes(100 - missing, 'b'));
+    settle(loop);
+    pair.a->reset();
+    settle(loop);
+
+    HttpRecord& upload = *server.requests.at(0);
+    REQUIRE_EQ(upload.body.size(), 200u);
+    upload.consuming = true;
+    upload.stream->consume(200);
+    REQUIRE(wait_for(loop, [&] { return upload.over() && server.closed.has_value(); }));
+    EXPECT_EQ(upload.body.size(), 300 - missing);
+    EXPECT_EQ(upload.ended, missing == 0);
+    EXPECT_EQ(upload.reset.has_value(), missing != 0);
+  }
+}
+
 TEST_CASE("who does not read stops who writes, by either version") {
   constexpr std::size_t kPieces = 400;
   for (const int version : {1, 2}) {
