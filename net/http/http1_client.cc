@@ -10,6 +10,7 @@
 #include "net/loop/loop.h"
 #include "net/loop/send_batch.h"
 #include "net/loop/timer.h"
+#include "net/socket/tcp_limits.h"
 
 namespace mesh::net {
 
@@ -47,6 +48,7 @@ struct ClientCore final : Http1Core {
   void body_arrived();
   void answer_complete();
   void maybe_free();
+  bool close_may_lose_upload();
   void await_flush();
   void broken(Error why);
   void finish(Status why);
@@ -64,8 +66,10 @@ struct ClientCore final : Http1Core {
   bool answer_ended = false;
   bool idempotent = false;
   bool reusable = true;
+  bool peer_ended = false;
   std::unique_ptr<StreamOptions> unshared;  // set while the stream has a request's share
   Duration flush_poll{};
+  MonoTime linger_deadline = kNever;
   std::optional<Timer> flush_timer;
   bool upgrading = false;                // asked for another protocol
   std::optional<HttpResponse> accepted;  // it
@@ -225,7 +229,7 @@ void ClientCore::maybe_free() {
   let_go();
   // The next request must find this connection free, or it opens another one, which lacks the client's login.
   if (options.reuse_after_early_response && stream->queued_bytes() != 0 && loop.send_batch() != nullptr) loop.send_batch()->flush();
-  if (stream->queued_bytes() != 0) return await_flush();
+  if (stream->queued_bytes() != 0 || close_may_lose_upload()) return await_flush();
   busy = false;
   ++complete;
   if (!reusable || !options.keep_alive || !parser.keep_alive() || stream->at_record_limit()) return finish({});
@@ -233,6 +237,14 @@ void ClientCore::maybe_free() {
   parser.start_next();
   stream->resume_reading();
   if (observer != nullptr) observer->on_free();
+}
+
+// If close_notify reaches a closed socket, the kernel resets the connection and drops its undelivered bytes.
+bool ClientCore::close_may_lose_upload() {
+  if (!options.await_close_notify || parser.keep_alive() || peer_ended) return false;
+  linger_deadline = std::min(linger_deadline, loop.now() + kWriteStallMax);
+  stream->resume_reading();
+  return loop.now() < linger_deadline && !is_delivered(stream->descriptor());
 }
 
 // The end of the body is still queued, and closing the connection would lose it. Batched output leaves without an event.
@@ -280,6 +292,7 @@ void ClientCore::abandoned() {
 
 void ClientCore::on_end() {
   const auto keep = LocalPtr(this);
+  peer_ended = true;
   if (!busy) return finish({});
   if (upgraded) {
     answer_ended = true;
@@ -340,7 +353,8 @@ class Session final : public HttpClientSession {
   explicit Session(LocalPtr<ClientCore> core) : core_(std::move(core)) {}
   ~Session() override {
     core_->observer = nullptr;
-    core_->finish(core_->busy ? Status(error(Code::Cancelled, "the connection was aborted")) : Status());
+    const bool is_lingering = core_->linger_deadline != kNever;
+    core_->finish(core_->busy && !is_lingering ? Status(error(Code::Cancelled, "the connection was aborted")) : Status());
   }
   std::unique_ptr<HttpStream> request(HttpRequest&& head, bool ends, HttpStreamObserver& observer) override {
     auto stream = core_->request(head, ends, observer);

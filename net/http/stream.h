@@ -235,6 +235,8 @@ struct Http1ClientOptions {
   bool reuse_after_early_response = false;
   // Servers such as uvicorn close the connection after some errors without announcing it, and the next request is lost.
   bool reuse_after_error = true;
+  // The server may send close_notify while it still reads an upload, so do not close before one of them has arrived.
+  bool await_close_notify = false;
 };
 
 inline constexpr std::string_view kHttp2Begins = "PRI ";  // no method of HTTP/1.1

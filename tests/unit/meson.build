@@ -44,7 +44,7 @@ subdir('agent/proxy')
 unit_net = executable('unit_net',
   'net/address_test.cc', 'net/host/cgroup_tree_test.cc', 'net/host/sender_records_test.cc', 'net/http1/conformance_http1_test.cc', 'net/http2/conformance_http2_test.cc', 'net/ip_network_test.cc', 'net/http/http1_client_test.cc', 'net/http1/http1_parser_test.cc', 'net/http/http1_server_test.cc',
   'net/http1/header_list_test.cc', 'net/http/gzip_streams_test.cc',
-  'net/socket/connect_test.cc', 'net/http2/flow_control_test.cc', 'net/http2/liveness_test.cc', 'net/http2/response_check_test.cc', 'net/http/pool_sharing_test.cc', 'net/http/pool_spread_test.cc', 'net/http/pool_dial_test.cc', 'net/http2/http2_session_test.cc', 'net/http/http_stream_test.cc', 'net/http/pool_age_test.cc', 'net/http/pool_parking_test.cc',
+  'net/socket/connect_test.cc', 'net/http2/flow_control_test.cc', 'net/http2/liveness_test.cc', 'net/http2/response_check_test.cc', 'net/http/pool_sharing_test.cc', 'net/http/pool_spread_test.cc', 'net/http/pool_dial_test.cc', 'net/http2/http2_session_test.cc', 'net/http/http_stream_test.cc', 'net/http/early_response_test.cc', 'net/http/pool_age_test.cc', 'net/http/pool_parking_test.cc',
   'net/loop/loop_test.cc', 'net/host/resolv_conf_test.cc', 'net/rpc/rpc_grpc_test.cc', 'net/rpc/rpc_http2_test.cc', 'net/rpc/rpc_redial_test.cc', 'net/rpc/rpc_test.cc', 'net/rpc/rpc_tls_test.cc',
   'net/http2/drain_state_test.cc', 'net/http2/flood_limit_test.cc', 'net/http2/heartbeats_test.cc', 'net/http2/held_pings_test.cc', 'net/http2/idle_state_test.cc',
   'net/http2/input_windows_test.cc', 'net/http2/keepalive_test.cc', 'net/http2/peer_settings_test.cc', 'net/http2/sent_probes_test.cc', 'net/http2/write_pacer_test.cc',

@@ -276,7 +276,9 @@ std::shared_ptr<HttpPools::Agent> HttpPools::dedicated_agent(const AgentKey& key
   const AgentCall call = call_of(key);
   const auto added = dedicated_.emplace_back(std::make_shared<Agent>());
   added->location = location_of(call);
-  added->pool = make_agent_pool(call, *added, dedicate(agent_options(call), key.version == net::HttpPoolOptions::Version::Http1), on_closed);
+  net::HttpPoolOptions options = dedicate(agent_options(call), key.version == net::HttpPoolOptions::Version::Http1);
+  options.http1.await_close_notify = true;
+  added->pool = make_agent_pool(call, *added, options, on_closed);
   stay_active();
   return added;
 }

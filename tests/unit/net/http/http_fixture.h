@@ -50,6 +50,13 @@ struct HttpRecord final : HttpStreamObserver {
   int silences = 0;
 };
 
+struct HttpClientRecord final : HttpClientObserver {
+  void on_free() override { ++freed; }
+  void on_closed(const Status& why) override { closed = why; }
+  int freed = 0;
+  std::optional<Status> closed;
+};
+
 inline HttpRequest http_request(std::string method, std::string target, std::vector<HttpHeaders::Field> fields = {}) {
   HttpRequest request;
   request.method = method_of(method);

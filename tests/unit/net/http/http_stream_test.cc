@@ -14,12 +14,7 @@
 
 namespace mesh::net::http_stream_test {
 
-struct Client final : HttpClientObserver {
-  void on_free() override { ++freed; }
-  void on_closed(const Status& why) override { closed = why; }
-  int freed = 0;
-  std::optional<Status> closed;
-};
+using Client = HttpClientRecord;
 
 // A connection between two ends that speak this version.
 struct Connection {
@@ -91,37 +86,6 @@ TEST_CASE("trailers, informational answers and answers without a body pass by ei
     REQUIRE(both.until([&] { return empty->over(); }));
     EXPECT_EQ(empty->answer.status, 204);
     EXPECT(empty->headless_end);
-  }
-}
-
-TEST_CASE("an HTTP/1.1 upload that has arrived survives a failure of the connection after the response") {
-  for (const std::size_t missing : {0UZ, 1UZ}) {
-    CAPTURE(missing);
-    Loop loop("test");
-    StreamPair pair(loop);
-    HttpServer server;
-    server.handle = nullptr;
-    server.on_head = [](HttpRecord& one) {
-      one.consuming = false;
-      one.stream->answer({}, true);
-    };
-    const auto session = serve_http1(std::move(pair.b), {.window_bytes = 100}, server);
-    pair.a->resume_reading();
-    pair.a->write("POST / HTTP/1.1\r\nHost: db\r\nContent-Length: 300\r\n\r\n" + Bytes(200, 'a'));
-    REQUIRE(wait_for(loop, [&] { return pair.at_a.received.ends_with("\r\n\r\n"); }));
-    pair.a->write(Bytes(100 - missing, 'b'));
-    settle(loop);
-    pair.a->reset();
-    settle(loop);
-
-    HttpRecord& upload = *server.requests.at(0);
-    REQUIRE_EQ(upload.body.size(), 200u);
-    upload.consuming = true;
-    upload.stream->consume(200);
-    REQUIRE(wait_for(loop, [&] { return upload.over() && server.closed.has_value(); }));
-    EXPECT_EQ(upload.body.size(), 300 - missing);
-    EXPECT_EQ(upload.ended, missing == 0);
-    EXPECT_EQ(upload.reset.has_value(), missing != 0);
   }
 }
 
@@ -389,26 +353,6 @@ bool acknowledged(int descriptor) {
   tcp_info info{};
   socklen_t size = sizeof info;
   return getsockopt(descriptor, IPPROTO_TCP, TCP_INFO, &info, &size) == 0 && info.tcpi_unacked == 0;
-}
-
-TEST_CASE("a dedicated connection is free as soon as an upload ends after its response") {
-  Loop loop("test");
-  (void)loop.batch_sends();
-  StreamPair pair(loop);
-  Client client;
-  Http1ClientOptions options;
-  options.reuse_after_early_response = true;
-  const auto asking = ask_by_http1(std::move(pair.a), options, client);
-  pair.b->resume_reading();
-  HttpRecord one;
-  one.stream = asking->request(http_request("POST", "/"), false, one);
-  one.stream->send("part");
-  REQUIRE(wait_for(loop, [&] { return pair.at_b.received.ends_with("part\r\n"); }));
-  pair.b->write("HTTP/1.1 401 Unauthorized\r\nContent-Length: 2\r\n\r\nno");
-  REQUIRE(wait_for(loop, [&] { return one.over(); }));
-  one.stream->end({});
-  EXPECT(asking->free());
-  EXPECT(wait_for(loop, [&] { return pair.at_b.received.ends_with("0\r\n\r\n"); }));
 }
 
 TEST_CASE("a head without its body is acknowledged at once: many programs send the body only then") {
