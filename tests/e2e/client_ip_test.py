@@ -65,7 +65,32 @@ while True:
         sender = one.recvfrom(100)[1]
         one.sendto(sender[0].encode(), sender)
 """
-# The same for a wildcard socket that connects to each client, or is bound to a device and has TCP too.
+# Tells a client of port 7010 its port. A datagram to port 7011 gets a reply, and triggers one to that client.
+UDP_TWO_PORTS = """
+import select, socket
+first, second = (socket.socket(socket.AF_INET, socket.SOCK_DGRAM) for _ in range(2))
+first.bind(("", 7010))
+second.bind(("", 7011))
+print("ready", flush=True)
+while True:
+    if first in select.select([first, second], [], [])[0]:
+        client = first.recvfrom(100)[1]
+        first.sendto(b"%d" % client[1], client)
+    else:
+        second.sendto(b"direct", second.recvfrom(100)[1])
+        first.sendto(b"mesh", client)
+"""
+# A direct client takes the address and port that the application sees for a client in the mesh.
+UDP_TWIN_CLIENTS = """
+import socket, sys
+socket.setdefaulttimeout(3)
+mesh, direct = (socket.socket(socket.AF_INET, socket.SOCK_DGRAM) for _ in range(2))
+mesh.sendto(b"port?", ("twin.mesh", 7010))
+direct.bind((sys.argv[1], int(mesh.recv(100))))
+direct.sendto(b"hello", (sys.argv[2], 7011))
+print(direct.recv(100).decode(), mesh.recv(100).decode())
+"""
+# Like UDP_REPORTER, for a wildcard socket that connects to each client, or is bound to a device and has TCP too.
 UDP_VARIANT = """
 import socket, sys, threading
 port, how = int(sys.argv[1]), sys.argv[2]
@@ -124,9 +149,9 @@ class ClientIp:
 
     def steps(self):
         return [self.start, self.without_the_setting, self.cluster_default, self.ingress, self.ipv6,
-                self.databases, self.closed_port, self.datagrams, self.packet_filter, self.other_users,
-                self.namespace, self.restarts, self.reply_route, self.without_cgroups, self.without_bpf,
-                self.without_helper]
+                self.databases, self.closed_port, self.datagrams, self.direct_twin, self.packet_filter,
+                self.other_users, self.namespace, self.restarts, self.reply_route, self.without_cgroups,
+                self.without_bpf, self.without_helper]
 
     def define(self, **more):
         services = {name: {"name": name, "port": port} for name, port in PORTS.items()}
@@ -238,6 +263,7 @@ class ClientIp:
         settings = {name: {"udp_ports": [port]} for name, port in ports.items()}
         settings["wide"]["address"] = settings["device"]["address"] = self.b_ip
         settings["device"]["port"] = 7009
+        settings["twin"] = {"udp_ports": [7010]}
         self.define(**settings)
         self.b.ctl("reload")
 
@@ -248,6 +274,13 @@ class ClientIp:
             expect(direct.endswith(self.a_ip), direct)
             same(eventually("a reply", lambda: ask(self.a, f"{name}.mesh", port)), direct)
         same(seen(self.on_a, "device.mesh:7009"), self.a_ip)
+
+    def direct_twin(self):
+        """A datagram to another port of the application must not divert a flow's replies from the mesh."""
+        self.b.host.start(["python3", "-c", UDP_TWO_PORTS], "twin",
+                          stop_signal=signal.SIGKILL).read_ready_line()
+        command = ["python3", "-c", UDP_TWIN_CLIENTS, self.a_ip, self.b_ip]
+        same(eventually("both replies", lambda: self.a.host.run(command)[1].strip()), "direct mesh")
 
     def packet_filter(self):
         """This is kube-proxy's rule. It leaves the service that has an address reachable."""

@@ -20,7 +20,8 @@ struct flow {
   // The namespace, port and cgroup that last received from this flow. The port is cleared when a direct
   // client with the same address and port sends there, so that replies go to the latest sender.
   __u64 heard_in;
-  __u64 heard_at;
+  __u32 heard_at;
+  __u32 direct_at;  // another port of that cgroup, to which such a direct client has sent since
   __u64 heard_by;
 };
 
@@ -103,7 +104,9 @@ int close_flow(struct bpf_sock* socket) {
 // A reply from another port of the same unit cannot be delivered, but must not leave the host either.
 static __always_inline int is_heard_by(const struct flow* flow, struct bpf_sock_addr* call) {
   if (flow->heard_at == 0 || flow->heard_in != bpf_get_netns_cookie(call)) return 0;
-  return flow->heard_at == call->sk->src_port || flow->heard_by == bpf_get_current_cgroup_id();
+  const __u32 port = call->sk->src_port;
+  if (flow->direct_at != 0 && flow->direct_at == port) return 0;
+  return flow->heard_at == port || flow->heard_by == bpf_get_current_cgroup_id();
 }
 
 // Whether the application is sending to `to` because of what it received from this flow.
@@ -131,11 +134,16 @@ static __always_inline int hear(struct flow* flow, struct bpf_sock_addr* call, s
       v4 ? peer4(bpf_htonl(PLACEHOLDERS | 1))
          : (struct peer){pair(bpf_htonl(0x01000000), bpf_htonl(1)), pair(0, bpf_htonl(1))};
   if (!is_same_peer(from, placeholder)) {
-    if (is_reply(flow, call, from)) flow->heard_at = 0;
+    if (!is_reply(flow, call, from)) return 0;
+    if (flow->heard_at == call->sk->src_port)
+      flow->heard_at = 0;
+    else
+      flow->direct_at = call->sk->src_port;
     return 0;
   }
   if (flow->until != FLOW_OPEN || !may_receive(flow, call)) return 0;
   flow->heard_at = call->sk->src_port;
+  flow->direct_at = 0;
   flow->heard_in = bpf_get_netns_cookie(call);
   flow->heard_by = bpf_get_current_cgroup_id();
   return 1;
