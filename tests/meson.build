@@ -48,6 +48,7 @@ subdir('outages')
 #   script   another NAME for the file        args      replaces the build folder
 #   needs    see ./requires; default: BPF
 #   full     true: in the suite 'full'        alone     true: no other test runs meanwhile
+#   steady   true: in the suite 'steady', which gets the processors first
 build_root = meson.project_build_root()
 e2e_tests = {
   'acme': {'needs': needs_bpf + ['[http]']},
@@ -74,7 +75,7 @@ e2e_tests = {
   # It asserts that callers fail over within 250 ms.
   'failover_clients': {'needs': needs_bpf + ['[http]', '[programs]'], 'alone': true, 'full': true},
   'clone': {'full': true},
-  'combinations': {'needs': needs_bpf + ['[http]', 'pip'], 'full': true, 'timeout': 400},
+  'combinations': {'needs': needs_bpf + ['[http]', 'pip'], 'full': true, 'steady': true, 'timeout': 400},
   'cluster': {},
   'cluster_flood': {'script': 'cluster', 'args': [build_root, 'flood'], 'alone': true, 'full': true},
   # Its thousand simultaneous handshakes must finish within the product's own timeout.
@@ -261,6 +262,7 @@ threads_tests = ['cluster', 'dns', 'federation', 'gateway', 'harness', 'http', '
   'restart_policy', 'restart_traffic', 'udp']
 foreach name, spec : e2e_tests
   suites = ['e2e'] + (spec.get('full', false) ? ['full'] : []) + (name in threads_tests ? ['threads'] : [])
+  suites += spec.get('steady', false) ? ['steady'] : []
   script = files('e2e' / spec.get('script', name) + '_test.py')
   test('e2e_' + name, requires, args: [spec.get('needs', needs_bpf), '--', script, spec.get('args', build_root)],
     depends: e2e_programs, suite: suites, timeout: spec.get('timeout', 300),
