@@ -90,7 +90,7 @@ direct.bind((sys.argv[1], int(mesh.recv(100))))
 direct.sendto(b"hello", (sys.argv[2], 7011))
 print(direct.recv(100).decode(), mesh.recv(100).decode())
 """
-# Like UDP_REPORTER, for a wildcard socket that connects to each client, or is bound to a device and has TCP too.
+# Like UDP_REPORTER, for a wildcard socket that connects to each client, or is bound to a device with TCP too.
 UDP_VARIANT = """
 import socket, sys, threading
 port, how = int(sys.argv[1]), sys.argv[2]

@@ -83,7 +83,7 @@ static __always_inline int open_flow(struct bpf_sock_addr* call, struct peer ser
     // A socket that connects again resumes its flow, to which the application may be sending.
     if (call->sk->state == BPF_TCP_ESTABLISHED) {
       flow[7] = before->heard_in;
-      flow[8] = before->heard_at;
+      flow[8] = pair(before->heard_at, before->direct_at);
       flow[9] = before->heard_by;
     }
   }
@@ -134,9 +134,10 @@ static __always_inline int hear(struct flow* flow, struct bpf_sock_addr* call, s
       v4 ? peer4(bpf_htonl(PLACEHOLDERS | 1))
          : (struct peer){pair(bpf_htonl(0x01000000), bpf_htonl(1)), pair(0, bpf_htonl(1))};
   if (!is_same_peer(from, placeholder)) {
-    if (!is_reply(flow, call, from)) return 0;
+    // Another unit may have the same port at another address.
+    if (!is_reply(flow, call, from) || flow->heard_by != bpf_get_current_cgroup_id()) return 0;
     if (flow->heard_at == call->sk->src_port)
-      flow->heard_at = 0;
+      flow->heard_at = flow->direct_at = 0;
     else
       flow->direct_at = call->sk->src_port;
     return 0;
