@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <ranges>
 
 #include "agent/proxy/telemetry/open_flows.h"
 #include "agent/proxy/udp/ports.h"
@@ -101,11 +102,15 @@ Status Proxy::start() {
 }
 
 Result<std::uint16_t> Proxy::listen_ipv6() {
-  std::uint16_t shared = 0;
-  for (const auto& worker : workers_) {
-    MESH_TRY(port, worker->listeners().listen_ipv6(shared));
-    shared = port;
-  }
+  ListenerManager& first = workers_.front()->listeners();
+  // With a port number that is free on 127.0.0.1, this listener could take another application's connections to
+  // `localhost`. An inherited listener keeps its port all the same, because connections may be waiting there.
+  const bool inherited = net::has_kept_socket({net::ipv6_loopback(), 0}, {.reuse_port = true});
+  auto opened = first.listen_ipv6(inherited ? std::uint16_t{0} : first.outbound().local().address().port);
+  if (!opened.ok()) opened = first.listen_ipv6(0);
+  MESH_TRY(shared, std::move(opened));
+  for (const auto& worker : workers_ | std::views::drop(1))
+    if (auto port = worker->listeners().listen_ipv6(shared); !port.ok()) return port;
   close_surplus_listeners(budgets_->own_listeners.emplace_back(net::ipv6_loopback(), shared));
   return shared;
 }

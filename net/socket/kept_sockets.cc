@@ -115,6 +115,12 @@ std::optional<UniqueFd> take_kept_socket(const Endpoint& where, const BindOption
   });
 }
 
+bool has_kept_socket(const Endpoint& where, const BindOptions& options) {
+  return kept().change([&](std::vector<Kept>& all) {
+    return std::ranges::any_of(all, [&](const Kept& socket) { return matches(socket, where, options); });
+  });
+}
+
 std::vector<Endpoint> drop_kept_sockets() {
   return kept().change([](std::vector<Kept>& all) {
     std::vector<Endpoint> dropped;

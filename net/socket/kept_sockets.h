@@ -30,6 +30,8 @@ void own_bound_sockets();
 void set_kept_sockets(std::vector<UniqueFd> sockets);
 // One that is bound to `where`. TCP port 0: to any port that the kernel chose, of this address and with these options.
 [[nodiscard]] std::optional<UniqueFd> take_kept_socket(const Endpoint& where, const BindOptions& options);
+// Whether take_kept_socket() would find one.
+[[nodiscard]] bool has_kept_socket(const Endpoint& where, const BindOptions& options);
 // Closes those that nobody took, and says which.
 std::vector<Endpoint> drop_kept_sockets();
 

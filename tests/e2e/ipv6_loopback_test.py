@@ -85,6 +85,13 @@ class Ipv6Loopback:
         self.b.join(self.a.token())
         self.b.start("agent")
 
+    def the_agent_hides_no_ipv4_application(self):
+        """Clients of localhost try ::1 first, so the agent's port there must not be free on 127.0.0.1."""
+        rows = self.b.host.run(["ss", "-Hlntp"])[1].splitlines()
+        own = {row.split()[3] for row in rows if f"pid={self.b.daemon.pid}," in row}
+        twins = {address.replace("[::1]", "127.0.0.1") for address in own if address.startswith("[::1]")}
+        expect(len(twins) == 1 and twins <= own, f"the agent listens on {sorted(own)}")
+
     def http_and_tcp(self):
         for service, uid in (("web", 4000), ("raw", 4001)):
             self.listen(service, uid)
@@ -138,10 +145,10 @@ class Ipv6Loopback:
         self.reported("web")
 
     def steps(self):
-        return [self.create_mesh, self.http_and_tcp, self.a_bystander_does_not_take_over,
-                self.nor_does_a_later_listener_of_another_user, self.the_application_may_move_from_ipv4,
-                self.a_process_rule_decides, self.declared_addresses_are_kept,
-                self.an_upgraded_host_needs_a_rule]
+        return [self.create_mesh, self.the_agent_hides_no_ipv4_application, self.http_and_tcp,
+                self.a_bystander_does_not_take_over, self.nor_does_a_later_listener_of_another_user,
+                self.the_application_may_move_from_ipv4, self.a_process_rule_decides,
+                self.declared_addresses_are_kept, self.an_upgraded_host_needs_a_rule]
 
 
 if __name__ == "__main__":

@@ -363,9 +363,11 @@ TEST_CASE("an inherited unix listener that lost its file is not taken for a newe
   listener.reset();
   listener = listen();
   inherit(std::move(stored));
+  EXPECT(!has_kept_socket(where, {.type = SOCK_STREAM}));
   EXPECT(!take_kept_socket(where, {.type = SOCK_STREAM}).has_value());
 
   inherit(UniqueFd(::dup(listener->descriptor())));
+  EXPECT(has_kept_socket(where, {.type = SOCK_STREAM}));
   EXPECT(take_kept_socket(where, {.type = SOCK_STREAM}).has_value());
 
   inherit(UniqueFd(::dup(listener->descriptor())));
