@@ -3,7 +3,6 @@
 #include <linux/inet_diag.h>
 #include <linux/netlink.h>
 #include <linux/rtnetlink.h>
-#include <linux/sock_diag.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/socket.h>
@@ -17,17 +16,15 @@
 
 #include "base/os/fd.h"
 #include "net/host/own_address.h"
+#include "net/host/sock_diag.h"
 #include "net/socket/client_address.h"
 
 namespace mesh::agent {
 namespace {
 
 constexpr Duration kTimeWaitLength = seconds(60);  // TCP_TIMEWAIT_LEN
-constexpr std::size_t kDumpPartBytes = std::size_t{32} * 1024;
 constexpr std::uint32_t kHeldTcpStates = 1U << TCP_ESTABLISHED | 1U << TCP_FIN_WAIT1 | 1U << TCP_FIN_WAIT2 |
                                          1U << TCP_CLOSE_WAIT | 1U << TCP_LAST_ACK | 1U << TCP_CLOSING;
-
-using OnTcpConnection = std::function<void(const TcpConnection&)>;
 
 net::Address diag_address(std::uint8_t family, std::span<const __be32, 4> ip, __be16 port) {
   if (family == AF_INET) return {net::IpAddress::v4(ntohl(ip[0])), ntohs(port)};
@@ -63,58 +60,27 @@ TcpConnection diag_connection(std::string_view body) {
   return out;
 }
 
-// Returns whether the dump is complete.
-Result<bool> read_dump_part(std::string_view part, const OnTcpConnection& visit) {
-  for (nlmsghdr head{}; part.size() >= sizeof head;) {
-    std::memcpy(&head, part.data(), sizeof head);
-    if (head.nlmsg_type == NLMSG_DONE) return true;
-    if (head.nlmsg_type != SOCK_DIAG_BY_FAMILY || head.nlmsg_len > part.size() ||
-        head.nlmsg_len < sizeof head + sizeof(inet_diag_msg))
-      return error(Code::Io, "cannot list TCP connections: sock_diag sent message type {}", head.nlmsg_type);
-    visit(diag_connection(part.substr(sizeof head, head.nlmsg_len - sizeof head)));
-    part.remove_prefix(std::min<std::size_t>(NLMSG_ALIGN(head.nlmsg_len), part.size()));
-  }
-  return false;
-}
-
-// The kernel prepares each part while the previous one is read, so this never waits.
-Status dump_tcp_sockets(const inet_diag_req_v2& query, const OnTcpConnection& visit) {
-  const UniqueFd fd(::socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_SOCK_DIAG));
-  struct {
-    nlmsghdr head;
-    inet_diag_req_v2 body;
-  } request{{}, query};
-  request.head.nlmsg_len = sizeof request;
-  request.head.nlmsg_type = SOCK_DIAG_BY_FAMILY;
-  request.head.nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-  if (!fd || ::send(fd.get(), &request, sizeof request, MSG_NOSIGNAL) < 0)
-    return io_error("listing TCP connections", errno);
-  std::vector<char> part(kDumpPartBytes);
-  for (;;) {
-    const ssize_t size = ::recv(fd.get(), part.data(), part.size(), 0);
-    if (size < 0) return io_error("listing TCP connections", errno);
-    MESH_TRY(complete, read_dump_part({part.data(), static_cast<std::size_t>(size)}, visit));
-    if (complete) return {};
-  }
-}
-
 }  // namespace
 
 Result<std::vector<TcpConnection>> list_tcp_connections(
     const std::function<bool(const TcpConnection&)>& wanted, ClosedConnections closed) {
   const bool with_closed = closed == ClosedConnections::Include;
   std::vector<TcpConnection> found;
-  const OnTcpConnection visit = [&](const TcpConnection& one) {
+  const net::OnDiagSocket visit = [&](std::string_view socket) {
+    const TcpConnection one = diag_connection(socket);
     if ((with_closed || one.stage != TcpStage::Closed) && found.size() <= kListedConnectionsMax &&
         wanted(one))
       found.push_back(one);
   };
+  const UniqueFd netlink(::socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG));
+  if (!netlink) return io_error("listing TCP connections", errno);
+  std::uint32_t sequence = 0;
   inet_diag_req_v2 query{};
   query.sdiag_protocol = IPPROTO_TCP;
   query.idiag_states = kHeldTcpStates | (with_closed ? 1U << TCP_TIME_WAIT : 0U);
   for (const int family : {AF_INET, AF_INET6}) {
     query.sdiag_family = static_cast<std::uint8_t>(family);
-    MESH_TRY_STATUS(dump_tcp_sockets(query, visit));
+    MESH_TRY_STATUS(net::dump_sockets(netlink, ++sequence, query, visit));
   }
   if (found.size() > kListedConnectionsMax)
     return error(Code::Overloaded, "cannot list more than {} TCP connections", kListedConnectionsMax);
@@ -123,7 +89,8 @@ Result<std::vector<TcpConnection>> list_tcp_connections(
 
 std::optional<TcpConnection> parse_diag_message(std::string_view message) {
   std::optional<TcpConnection> found;
-  (void)read_dump_part(message, [&found](const TcpConnection& one) { found = one; });
+  (void)net::read_socket_dump(message, IPPROTO_TCP,
+                              [&found](std::string_view socket) { found = diag_connection(socket); });
   return found;
 }
 

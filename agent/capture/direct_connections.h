@@ -37,7 +37,7 @@ struct TcpConnection {
 
 enum class ClosedConnections : std::uint8_t { Omit, Include };
 
-// The connections for which `wanted` is true, in either direction. Errors: Io, Overloaded.
+// The connections for which `wanted` is true, in either direction. Errors: Io, Overloaded, Unsupported.
 [[nodiscard]] Result<std::vector<TcpConnection>> list_tcp_connections(
     const std::function<bool(const TcpConnection&)>& wanted,
     ClosedConnections closed = ClosedConnections::Omit);

@@ -48,21 +48,26 @@ template <class Fact>
 Status look_for_listeners(std::vector<Fact>& services) {
   if (services.empty()) return {};
   auto kernel = net::SocketOwner::open();
-  if (!kernel.ok()) {
-    std::vector<net::PortQuery> queries;
-    for (const Fact& service : services) queries.push_back({service.udp ? net::PortProtocol::Udp : net::PortProtocol::Tcp, service.where});
-    MESH_TRY(holders, net::find_port_holders(queries));
-    for (std::size_t i = 0; i < services.size(); ++i) services[i].listens = holders[i].has_value();
-    return {};
-  }
+  std::vector<Fact*> for_proc;  // those that sock_diag cannot look up
+  std::vector<net::PortQuery> queries;
   for (Fact& service : services) {
-    const auto listener = service.udp ? kernel->sender_of({service.where, {service.where.ip, 0}}) : kernel->listener_at(service.where);
+    const auto listener = !kernel.ok() ? kernel.error()
+                          : service.udp ? kernel->sender_of({service.where, {service.where.ip, 0}})
+                                        : kernel->listener_at(service.where);
+    if (!kernel.ok() || (!listener.ok() && listener.error().code == Code::Unsupported)) {
+      for_proc.push_back(&service);
+      queries.push_back({service.udp ? net::PortProtocol::Udp : net::PortProtocol::Tcp, service.where});
+      continue;
+    }
     if (!listener.ok() && is_resource_shortage(listener.error())) return listener.error();
     service.listens = listener.ok();
     if constexpr (requires { service.inode; }) service.inode = listener.ok() ? listener->inode : 0;
     if constexpr (requires { service.on_device; })
       service.on_device = listener.ok() && listener->excludes_loopback() && !has_client_route_from(service.where.ip);
   }
+  if (queries.empty()) return {};
+  MESH_TRY(holders, net::find_port_holders(queries));
+  for (std::size_t i = 0; i < for_proc.size(); ++i) for_proc[i]->listens = holders[i].has_value();
   return {};
 }
 

@@ -183,6 +183,7 @@ std::vector<ServicePortState> port_states(const LocalState& local, const Confirm
     PortSummary& summary = summaries[model::fold_name(service.instance.name)];
     summary.add_declared(service.declared_exposure().exposure);
     summary.add_fault(sockets.failure);
+    if (model::has_udp_ports(service.instance)) summary.add_fault(sockets.udp_failure);
     const auto ip = application_ip(local, service.instance.address, sockets.own);
     if (!ip || service.in_namespace) {
       add_unguardable(summary, service);

@@ -27,7 +27,8 @@ struct HostSockets {
   OwnAddresses own;
   std::vector<net::SocketEntry> tcp{};  // listeners
   std::vector<net::SocketEntry> udp{};
-  std::string failure{};  // why they could not be listed
+  std::string failure{};      // why they could not be listed
+  std::string udp_failure{};  // likewise, if only `udp` is missing
 };
 
 struct ServicePortState {

@@ -192,6 +192,7 @@ std::vector<std::string> warnings_of(const Sight& sight, const std::vector<PortC
     all.emplace_back("in active FTP (PORT, EPRT), the server connects to the client, so files and listings bypass the mesh unencrypted. Active "
                      "mode also fails for a client that dials a mesh name, or if this host lacks BPF. Use passive mode, and disable "
                      "active mode in the server (vsftpd: port_enable=NO)");
+  if (!sight.udp_unchecked.empty()) all.push_back("UDP ports were not checked, because " + sight.udp_unchecked);
   if (!sight.registered_as.empty())
     all.push_back(fmt::format("a client of the agent's API has registered port {} as {}, so this file only adds settings to that service, and "
                               "gives {} its identity. To define a separate service, choose another name with --name",

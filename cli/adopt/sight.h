@@ -81,7 +81,8 @@ struct SeenRegistration {
   F(15, std::string, own_address, "OwnAddress", "beyond loopback, at which it calls its own port", kOmitEmpty) \
   F(16, std::string, timer, "Timer", "that starts it", kOmitEmpty)                          \
   F(17, bool, idle, "Idle", "it is a timer's job, and was not running", kOmitEmpty)         \
-  F(18, std::string, cgroup, "Cgroup", "of a timer's job that has a slice of its own", kOmitEmpty)
+  F(18, std::string, cgroup, "Cgroup", "of a timer's job that has a slice of its own", kOmitEmpty) \
+  F(19, std::string, udp_unchecked, "UDPUnchecked", "why its UDP sockets could not be listed", kOmitEmpty)
 struct Sight {
   MESH_MESSAGE(Sight, MESH_SIGHT_FIELDS)
 };

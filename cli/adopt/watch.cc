@@ -94,8 +94,18 @@ std::optional<SocketMaker> socket_maker_of(const std::string& root, const std::s
   return std::nullopt;
 }
 
+// A TCP service can be adopted without the kernel's udp_diag. `unchecked` then gets the reason.
+Result<std::vector<net::SocketEntry>> udp_sockets_if_supported(net::SocketOwner& kernel, std::string& unchecked) {
+  if (unchecked.empty()) {
+    auto sockets = kernel.udp_sockets();
+    if (sockets.ok() || sockets.error().code != Code::Unsupported) return sockets;
+    unchecked = sockets.error().message;
+  }
+  return std::vector<net::SocketEntry>();
+}
+
 // Short connections are seen only if a look falls into them, so looks are many; they take a tenth of one CPU at most.
-Status look_for(Duration length, SocketSorter& sorter, UniqueFunction<void(Duration)>& pause) {
+Status look_for(Duration length, SocketSorter& sorter, UniqueFunction<void(Duration)>& pause, std::string& udp_unchecked) {
   MESH_TRY(sockets, net::SocketOwner::open());
   std::multimap<std::uint32_t, net::IpAddress> devices;
   if (const auto assigned = net::assigned_addresses(); assigned.ok())
@@ -103,7 +113,7 @@ Status look_for(Duration length, SocketSorter& sorter, UniqueFunction<void(Durat
   const MonoTime end = mono_now() + length;
   for (MonoTime began = mono_now();; began = mono_now()) {
     MESH_TRY(all, sockets.sockets());
-    MESH_TRY(udp, sockets.udp_sockets());
+    MESH_TRY(udp, udp_sockets_if_supported(sockets, udp_unchecked));
     resolve_devices(all, devices);
     resolve_devices(udp, devices);
     sorter.add(all, udp);
@@ -148,8 +158,10 @@ Result<Sight> watch_running(const net::CgroupTree& tree, const std::string& unit
   evidence.is_remote = [test = &peers](const net::SocketEntry& accepted) { return test->is_remote(accepted); };
   SocketSorter sorter(own, tree, ephemeral_ports(), std::move(evidence));
   if (options.on_start) options.on_start();
-  MESH_TRY_STATUS(look_for(options.length, sorter, options.pause));
+  std::string udp_unchecked;
+  MESH_TRY_STATUS(look_for(options.length, sorter, options.pause, udp_unchecked));
   Sight sight = sorter.sight();
+  sight.udp_unchecked = std::move(udp_unchecked);
   sight.unit = unit;
   sight.watched = options.length;
   sight.groups_below = static_cast<std::uint32_t>(ids.size() - tree.find_units(unit).size());
@@ -207,6 +219,9 @@ Result<Sight> watch_unit(WatchOptions options) {
     sight.timer = job->timer;
     sight.cgroup = job->cgroup;
   } else if (sight.ports.empty() && sight.udp_ports.empty() && sight.sockets.empty() && sight.calls.empty()) {
+    if (!sight.udp_unchecked.empty())
+      return error(Code::NotFound, "{} used no TCP or Unix socket for {}, and UDP ports were not checked, because {}", sight.unit,
+                   format_duration(options.length), sight.udp_unchecked);
     return error(Code::NotFound, "{} neither listened on a port or Unix socket nor opened a connection for {}; observe "
                                  "it under load and for longer, with --for 1m", sight.unit,
                  format_duration(options.length));

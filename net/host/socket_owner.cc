@@ -17,7 +17,9 @@
 
 #include "base/clock.h"
 #include "base/os/uninitialized.h"
+#include "net/host/netlink_error.h"
 #include "net/host/own_address.h"
+#include "net/host/sock_diag.h"
 #include "net/socket/sockets.h"
 
 namespace mesh::net {
@@ -185,6 +187,7 @@ Result<SocketFacts> SocketOwner::listener_at(const Address& where) {
 }
 
 Result<SocketFacts> SocketOwner::ask(const Question& question) {
+  MESH_TRY_STATUS(check_diag_support(fd_, ++sequence_, question.udp ? IPPROTO_UDP : IPPROTO_TCP));
   const DiagRequest request = question.request(++sequence_);
   if (::send(fd_.get(), &request, sizeof request, MSG_DONTWAIT | MSG_NOSIGNAL) < 0) return socket_error("sock_diag", errno);
   alignas(nlmsghdr) MESH_UNINITIALIZED std::array<char, kAnswerBytesMax> answer;
@@ -197,10 +200,9 @@ Result<SocketFacts> SocketOwner::ask(const Question& question) {
     if (head.nlmsg_seq != sequence_) continue;
     const std::size_t length = std::min<std::size_t>(head.nlmsg_len, static_cast<std::size_t>(size));
     if (head.nlmsg_type == NLMSG_ERROR && length >= NLMSG_LENGTH(sizeof(int))) {
-      int failure = 0;
-      std::memcpy(&failure, answer.data() + NLMSG_HDRLEN, sizeof failure);
-      if (failure == -ENOENT) return error(Code::NotFound, "cannot find {} on this host", question.what());
-      return socket_error("sock_diag", -failure);
+      const int failure = netlink_errno({answer.data() + NLMSG_HDRLEN, length - NLMSG_HDRLEN});
+      if (failure == ENOENT) return error(Code::NotFound, "cannot find {} on this host", question.what());
+      return socket_error("sock_diag", failure);
     }
     inet_diag_msg found;
     if (head.nlmsg_type != SOCK_DIAG_BY_FAMILY || length < NLMSG_LENGTH(sizeof found))
@@ -234,33 +236,14 @@ Result<std::vector<SocketEntry>> SocketOwner::listeners() {
   return all;
 }
 
-// The kernel makes the next part of the list while this one is read, so nothing is waited for.
 Status SocketOwner::list(std::uint8_t protocol, std::uint8_t family, std::vector<SocketEntry>& into, bool only_listeners) {
-  DiagRequest request{};
-  request.head.nlmsg_len = sizeof request;
-  request.head.nlmsg_type = SOCK_DIAG_BY_FAMILY;
-  request.head.nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-  request.head.nlmsg_seq = ++sequence_;
-  request.body.sdiag_family = family;
-  request.body.sdiag_protocol = protocol;
-  request.body.idiag_states = protocol == IPPROTO_UDP ? 1u << TCP_CLOSE | 1u << TCP_ESTABLISHED : kListedStates;
-  if (only_listeners) request.body.idiag_states = 1u << TCP_LISTEN;
-  if (::send(fd_.get(), &request, sizeof request, MSG_DONTWAIT | MSG_NOSIGNAL) < 0) return socket_error("sock_diag", errno);
-  alignas(nlmsghdr) std::array<char, kAnswerBytesMax> part;
-  for (;;) {
-    const ssize_t size = ::recv(fd_.get(), part.data(), part.size(), MSG_DONTWAIT);
-    if (size < 0) return socket_error("sock_diag", errno);
-    nlmsghdr head;
-    for (std::size_t at = 0; at + sizeof head <= static_cast<std::size_t>(size); at += NLMSG_ALIGN(head.nlmsg_len)) {
-      std::memcpy(&head, part.data() + at, sizeof head);
-      if (head.nlmsg_len < sizeof head || head.nlmsg_len > static_cast<std::size_t>(size) - at) return error(Code::Io, "sock_diag: truncated dump");
-      if (head.nlmsg_seq != sequence_) continue;
-      if (head.nlmsg_type == NLMSG_DONE) return {};
-      if (head.nlmsg_type != SOCK_DIAG_BY_FAMILY || head.nlmsg_len < NLMSG_LENGTH(sizeof(inet_diag_msg)))
-        return error(Code::Io, "sock_diag: unexpected message type {} in a dump", head.nlmsg_type);
-      into.push_back(entry_of(part.data() + at + NLMSG_HDRLEN, head.nlmsg_len - NLMSG_HDRLEN));
-    }
-  }
+  inet_diag_req_v2 query{};
+  query.sdiag_family = family;
+  query.sdiag_protocol = protocol;
+  query.idiag_states = protocol == IPPROTO_UDP ? 1u << TCP_CLOSE | 1u << TCP_ESTABLISHED : kListedStates;
+  if (only_listeners) query.idiag_states = 1u << TCP_LISTEN;
+  return dump_sockets(fd_, ++sequence_, query,
+                      [&into](std::string_view socket) { into.push_back(entry_of(socket.data(), socket.size())); });
 }
 
 }  // namespace mesh::net

@@ -7,6 +7,7 @@
 // - cgroup_id is that of the process that made the socket, for the socket's life, whoever holds the descriptor now;
 //   it equals the inode of the cgroup's folder. Missing on kernels before 5.8 and without cgroups.
 // - A socket in TIME-WAIT or gone proves nothing: NotFound, and the caller refuses the connection.
+// - Every call returns Unsupported if the kernel lacks the protocol's module, tcp_diag or udp_diag.
 // - Only sockets of this process's own network namespace are seen. A caller from elsewhere (a container, another host
 //   past a route_localnet setting) is NotFound.
 //

@@ -49,7 +49,7 @@ unit_net = executable('unit_net',
   'net/http2/drain_state_test.cc', 'net/http2/flood_limit_test.cc', 'net/http2/heartbeats_test.cc', 'net/http2/held_pings_test.cc', 'net/http2/idle_state_test.cc',
   'net/http2/input_windows_test.cc', 'net/http2/keepalive_test.cc', 'net/http2/peer_settings_test.cc', 'net/http2/sent_probes_test.cc', 'net/http2/write_pacer_test.cc',
   'net/oidc_test.cc',
-  'net/loop/callback_scope_test.cc', 'net/loop/loop_owner_test.cc', 'net/loop/loop_call_test.cc', 'net/loop/send_batch_test.cc', 'net/loop/sweep_test.cc', 'net/loop/work_queue_test.cc', 'net/host/port_owner_test.cc', 'net/host/socket_owner_test.cc', 'net/socket/stream_share_test.cc', 'net/socket/stream_test.cc', 'net/socket/tcp_limits_test.cc', 'net/socket/udp_test.cc', 'net/url_test.cc',
+  'net/loop/callback_scope_test.cc', 'net/loop/loop_owner_test.cc', 'net/loop/loop_call_test.cc', 'net/loop/send_batch_test.cc', 'net/loop/sweep_test.cc', 'net/loop/work_queue_test.cc', 'net/host/port_owner_test.cc', 'net/host/socket_owner_test.cc', 'net/host/sock_diag_test.cc', 'net/socket/stream_share_test.cc', 'net/socket/stream_test.cc', 'net/socket/tcp_limits_test.cc', 'net/socket/udp_test.cc', 'net/url_test.cc',
   'net/http2/fast_path_test.cc', 'net/rpc/rpc_bridge_test.cc',
   'net/http/keep_alive_policy_test.cc', 'net/http/pool_keep_alive_test.cc',
   include_directories: root, override_options: together, implicit_include_directories: false, cpp_pch: pch, dependencies: [net, unit_test_dep])

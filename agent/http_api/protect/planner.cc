@@ -232,7 +232,9 @@ class ProtectPlanner {
       if (host.declared == Exposure::Mesh || host.exposure == Exposure::Mesh)
         return "its ports are closed on " + name;
       if (host.reach == model::PortReach::Local) return fmt::format("it listens only locally on {}", name);
-      if (host.reach == model::PortReach::Unknown) return fmt::format("it is not listening on {}", name);
+      if (host.reach != model::PortReach::Unknown) continue;
+      if (host.fault.empty()) return fmt::format("it is not listening on {}", name);
+      return fmt::format("no listener was found on {} ({})", name, host.fault);
     }
     return hosts_.empty() ? "it has no instance" : "";
   }

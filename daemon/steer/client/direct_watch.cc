@@ -37,9 +37,12 @@ Status list_host_listeners(const agent::LocalState& local, agent::HostSockets& s
   sockets.own = std::move(own);
   MESH_TRY(kernel, net::SocketOwner::open());
   MESH_TRY(tcp, kernel.listeners());
-  MESH_TRY(udp, has_udp ? kernel.udp_sockets() : std::vector<net::SocketEntry>());
   sockets.tcp = std::move(tcp);
-  sockets.udp = std::move(udp);
+  if (!has_udp) return {};
+  if (auto udp = kernel.udp_sockets(); udp.ok())
+    sockets.udp = std::move(*udp);
+  else
+    sockets.udp_failure = "cannot list the UDP listeners: " + udp.error().message;
   return {};
 }
 

@@ -10,13 +10,16 @@
 #include <array>
 #include <cerrno>
 #include <cstring>
+#include <string_view>
+
+#include "net/host/netlink_error.h"
 
 namespace mesh::steer {
 
 int netlink_request(int protocol, std::span<const std::byte> message, std::span<std::byte> into) {
   struct {
     nlmsghdr header;
-    nlmsgerr result;
+    std::array<char, sizeof(nlmsgerr)> payload;
   } response{};
   const UniqueFd kernel(::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, protocol));
   // The kernel queues its response before send() returns.
@@ -24,7 +27,8 @@ int netlink_request(int protocol, std::span<const std::byte> message, std::span<
       (!into.empty() && ::recv(kernel.get(), into.data(), into.size(), MSG_PEEK) < 0) ||
       ::recv(kernel.get(), &response, sizeof response, 0) < 0)
     return errno;
-  return response.header.nlmsg_type == NLMSG_ERROR ? -response.result.error : 0;
+  return response.header.nlmsg_type == NLMSG_ERROR ? net::netlink_errno(std::string_view(response.payload))
+                                                   : 0;
 }
 
 NetlinkWatch NetlinkWatch::deleted_nft_tables() {

@@ -18,6 +18,7 @@
 #include "base/os/fd.h"
 #include "daemon/steer/nft/nft_exposure.h"
 #include "daemon/steer/nft/nftables.h"
+#include "net/host/netlink_error.h"
 
 namespace mesh::steer {
 namespace {
@@ -119,8 +120,8 @@ Result<bool> read_outsider_dump(std::string_view part, bool udp, std::vector<Out
       return io_error(kReadingOutsiders, EBADMSG);
     if ((head.nlmsg_flags & NLM_F_DUMP_INTR) != 0) return io_error(kReadingOutsiders, EINTR);
     if (head.nlmsg_type == NLMSG_DONE || head.nlmsg_type == NLMSG_ERROR) {
-      const int failure = -leading_value<int>(part.substr(sizeof head));
-      if (failure > 0 && failure != ENOENT) return io_error(kReadingOutsiders, failure);
+      const int failure = net::netlink_errno(part.substr(sizeof head));
+      if (failure != 0 && failure != ENOENT) return io_error(kReadingOutsiders, failure);
       return true;  // the UDP sets exist only while a UDP port is guarded
     }
     add_set_elements(part.substr(kNftHeaderBytes, head.nlmsg_len - kNftHeaderBytes), udp, found);

@@ -183,6 +183,16 @@ TEST_CASE("counting starts again if the kernel may have dropped counters that we
   EXPECT(starts_again("third", kIdleCounterLifetime + hours(1)));
 }
 
+TEST_CASE("a host that cannot list its UDP sockets reports that only for services with UDP ports") {
+  LocalState local = counted_db();
+  REQUIRE(local.add_service({.name = "web", .port = 80}, {}).ok());
+  const ConfirmedGuards guards{.counted = {5432, 53 | kUdpGuard}};
+  const auto states = port_states(local, guards, {.own = own(), .udp_failure = "no udp_diag"});
+  REQUIRE_EQ(states.size(), 2U);
+  EXPECT_EQ(states[0].ports.fault, "no udp_diag");
+  EXPECT_EQ(states[1].ports.fault, "");
+}
+
 TEST_CASE("a host that cannot list its sockets reports that, and no counted period") {
   const ConfirmedGuards guards{.counted = {5432, 53 | kUdpGuard}};
   auto states = port_states(counted_db(), guards, {.own = own(), .failure = "no listeners"});

@@ -185,6 +185,9 @@ TEST_CASE("negotiated ports are covered by all_listeners, if the unit is the ser
   EXPECT_FALSE(definition_of(propose(sight_of({port(21, {"127.0.0.1"})}), "files")).all_listeners);
   EXPECT(has(propose(sight_of({port(40123)}), "shop").warnings.at(0), "port 40123 may be ephemeral"));
   EXPECT(propose(sight_of({port(50051)}), "shop").warnings.empty());
+  Sight without_udp = sight_of({port(50051)});
+  without_udp.udp_unchecked = "udp_diag is missing";
+  EXPECT_EQ(propose(without_udp, "shop").warnings.at(0), "UDP ports were not checked, because udp_diag is missing");
 }
 
 TEST_CASE("a port that opens or closes during the observation is not declared") {

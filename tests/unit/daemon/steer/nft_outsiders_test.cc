@@ -34,6 +34,7 @@ TEST_CASE("only a missing set counts as an empty one") {
   EXPECT_EQ(outcome(message(NLMSG_MIN_TYPE, 0)), "more");
   EXPECT_EQ(outcome(message(NLMSG_MIN_TYPE, 0) + message(NLMSG_DONE, ENOMEM)), "failed");
   EXPECT_EQ(outcome(message(NLMSG_ERROR, EPERM)), "failed");
+  EXPECT_EQ(outcome(message(NLMSG_DONE, -1)), "failed");
   EXPECT_EQ(outcome(message(NLMSG_DONE, 0, NLM_F_DUMP_INTR)), "failed");
   EXPECT_EQ(outcome(message(NLMSG_DONE, 0).substr(0, 18)), "failed");
   EXPECT_EQ(outcome(""), "failed");
